@@ -107,6 +107,10 @@ impl Host for EngineHandle {
         self.env.tasks.background().clone()
     }
 
+    fn wants_batches(&self) -> bool {
+        true
+    }
+
     // The node logs an outage of the store itself, so the fleet need not.
     fn logs_outage(&self) -> bool {
         self.store_trouble().is_some()

@@ -210,7 +210,7 @@ pub async fn deleted_records_of_every_kind_are_gone<P: TestStore>() {
     // Store the attempt as a record of its own, so that there is a record of that kind to delete.
     let attempt = engine.execution(id).attempt.clone().unwrap();
     let attempt_key = RecordKey::Attempt(attempt.key());
-    let change = Change { key: attempt_key.clone(), old: None, new: Some(Record::Attempt(attempt.into())) };
+    let change = Change { key: attempt_key.clone(), old: None, new: Some(Record::Attempt(attempt)) };
     commit_by_hand(&mut engine, ChangeSet { changes: vec![change], ..ChangeSet::default() }).await;
     let keys = [
         RecordKey::Execution(id.uuid()),

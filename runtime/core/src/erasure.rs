@@ -155,7 +155,7 @@ impl Execution {
         if let Some(Pending::Retry { reason, .. } | Pending::Replay { reason, .. }) = &mut self.pending {
             blank(reason);
         }
-        self.attempt = self.attempt.as_ref().map(Attempt::blanked);
+        self.attempt = self.attempt.as_deref().map(Attempt::blanked).map(Arc::new);
     }
 }
 

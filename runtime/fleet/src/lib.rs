@@ -180,6 +180,11 @@ pub trait Host: Send + Sync + 'static {
         Background::default()
     }
 
+    /// Returns true if the fleet should send successes in batches. A host that merges single calls itself needs none.
+    fn wants_batches(&self) -> bool {
+        false
+    }
+
     /// Returns true during an outage that the host logs itself.
     fn logs_outage(&self) -> bool {
         false

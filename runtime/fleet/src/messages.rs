@@ -33,7 +33,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         let args = args.clone();
         let finish = |this: HandlerContext| async move {
             // Free the slot, and start a waiting task in it.
-            this.pool.ended(&this.lease);
+            this.pool.ended([&this.lease]);
             run::advance(&this.pool);
 
             // Fail if the method returned after its time limit. Otherwise retry until the engine accepts or refuses.

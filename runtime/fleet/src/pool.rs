@@ -47,6 +47,12 @@ pub(crate) enum Wanted {
 /// Starts the handler of a task.
 type Start = Box<dyn Fn(Task, Arc<Pool>, Arc<Lease>) -> BoxFuture<'static, HandlerOutcome> + Send + Sync>;
 
+/// Removes a lease from the pool when dropped, however its task ended, and starts the next waiting task.
+pub(crate) struct Slot {
+    pub pool: Arc<Pool>,
+    pub lease: Arc<Lease>,
+}
+
 /// The shared state of a fleet.
 pub(crate) struct Pool {
     /// The fleet's access to the engine and to its clock.
@@ -59,7 +65,7 @@ pub(crate) struct Pool {
     /// Holds back handlers that have blocked their thread.
     pub(crate) blocking: Blocking,
     /// Collects the reports of finished handlers, to move them to the background runtime together.
-    pub(crate) reports: OpenBatch,
+    pub(crate) reports: OpenBatch<(Slot, Option<HandlerOutcome>)>,
     /// The runtime of the handlers.
     pub(crate) application: tokio::runtime::Handle,
     /// The runtime of the loops and the reports.
@@ -137,7 +143,7 @@ impl Pool {
             profile,
             suspects: Suspects::default(),
             blocking: Blocking::default(),
-            reports: OpenBatch::default(),
+            reports: OpenBatch::new(),
             application: tokio::runtime::Handle::current(),
             check_moved: Notify::new(),
             resized: Notify::new(),
@@ -323,12 +329,16 @@ impl Pool {
         state.waiting.remove(|_| true)
     }
 
-    /// Frees the slot of a finished handler. This precedes its report, so that one commit can store the outcome and
-    /// claim the next task.
-    pub(crate) fn ended(&self, lease: &Lease) {
+    /// Frees the slots of finished handlers. This precedes their reports, so that one commit can store the outcomes and
+    /// claim the next tasks.
+    pub(crate) fn ended<'a>(&self, leases: impl IntoIterator<Item = &'a Arc<Lease>>) {
+        let now = self.host.clock().monotonic();
         let mut state = self.lock();
-        state.settling += u32::from(!lease.settling.swap(true, Ordering::Relaxed));
-        state.vacate(lease, self.host.clock().monotonic());
+        for lease in leases {
+            state.settling += u32::from(!lease.settling.swap(true, Ordering::Relaxed));
+            state.free_slot(lease, now);
+        }
+        state.offer();
     }
 
     /// Removes a lease that needs no further work, and frees its place.

@@ -6,33 +6,32 @@
 //! Handlers run on the application's Tokio runtime. The background runtime is a separate one, which a handler cannot
 //! block.
 
-use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
-/// A future that sends one handler's outcome to the engine.
-type Report = BoxFuture<'static, ()>;
-
 /// The batch that is being filled on the application's runtime, if any.
-#[derive(Default)]
-pub(crate) struct OpenBatch(Mutex<Option<BatchSender>>);
+pub(crate) struct OpenBatch<Report>(Mutex<Option<BatchSender<Report>>>);
 
-struct BatchSender {
+struct BatchSender<Report> {
     reports: mpsc::UnboundedSender<Report>,
     /// Dropping it completes the batch.
     _open: oneshot::Sender<()>,
 }
 
 /// Owns the reports, so they are dropped if the background runtime stops.
-pub(crate) struct Batch {
+pub(crate) struct Batch<Report> {
     reports: mpsc::UnboundedReceiver<Report>,
     complete: oneshot::Receiver<()>,
 }
 
-impl OpenBatch {
+impl<Report> OpenBatch<Report> {
+    pub const fn new() -> Self {
+        Self(Mutex::new(None))
+    }
+
     /// Adds a report. If that begins a new batch, the batch is returned and the caller must collect it. `is_last`
     /// completes the batch, because no other handler is about to start.
-    pub fn add(&self, mut report: Report, is_last: bool) -> Option<Batch> {
+    pub fn add(&self, mut report: Report, is_last: bool) -> Option<Batch<Report>> {
         let mut open = self.0.lock();
         let mut begun = None;
         loop {
@@ -54,7 +53,7 @@ impl OpenBatch {
     }
 }
 
-impl Batch {
+impl<Report> Batch<Report> {
     /// Returns the reports in their order, once the batch is complete or `timeout` has ended.
     pub async fn collect(mut self, timeout: impl Future<Output = ()>) -> Vec<Report> {
         tokio::select! {
@@ -78,21 +77,21 @@ mod tests {
 
     #[test]
     fn a_batch_leaves_with_its_last_report() {
-        let open = OpenBatch::default();
-        let mut batch = open.add(ready(()).boxed(), false).unwrap().collect(pending()).boxed();
+        let open = OpenBatch::new();
+        let mut batch = open.add((), false).unwrap().collect(pending()).boxed();
         assert!((&mut batch).now_or_never().is_none());
 
-        assert!(open.add(ready(()).boxed(), true).is_none());
+        assert!(open.add((), true).is_none());
         assert_eq!(batch.now_or_never().unwrap().len(), 2);
     }
 
     #[test]
     fn a_report_after_the_timeout_begins_another_batch() {
-        let open = OpenBatch::default();
-        let first = open.add(ready(()).boxed(), false).unwrap();
+        let open = OpenBatch::new();
+        let first = open.add((), false).unwrap();
         assert_eq!(first.collect(ready(())).now_or_never().unwrap().len(), 1);
 
-        let second = open.add(ready(()).boxed(), true).unwrap();
+        let second = open.add((), true).unwrap();
         assert_eq!(second.collect(pending()).now_or_never().unwrap().len(), 1);
     }
 }

@@ -10,13 +10,14 @@ use crate::dropped_wait;
 use crate::lease::{Lease, Returned};
 use crate::outcome::{CATEGORY_PANIC, HandlerOutcome};
 use crate::pausing::Pause;
-use crate::pool::Pool;
+use crate::pool::{Pool, Slot};
 use crate::prefetch::Held;
 use crate::settle::{self, Settled};
 use crate::slow_polls;
 use crate::starts::{self, StartDecision};
 use crate::timing::Stage;
 use crate::trace::{mark_failed, run_span};
+use bytes::Bytes;
 use futures::FutureExt;
 use leasehold_contract::Task;
 use leasehold_core::backoff::FailureClass;
@@ -24,6 +25,7 @@ use leasehold_core::envelope::readable;
 use leasehold_core::handle::HandleKind;
 use leasehold_core::mailbox::DEADLOCK;
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
@@ -39,12 +41,6 @@ const BATCH_WAIT: Duration = Duration::from_millis(1);
 
 /// A longer grace period, such as `Duration::MAX`, would overflow the clock.
 pub(crate) const GRACE_MAX: Duration = Duration::from_hours(24 * 365);
-
-/// Removes a lease from the pool when dropped, however its task ended, and starts the next waiting task.
-struct Slot {
-    pool: Arc<Pool>,
-    lease: Arc<Lease>,
-}
 
 impl Drop for Slot {
     fn drop(&mut self) {
@@ -201,15 +197,49 @@ fn report_in_batch(pool: &Arc<Pool>, slot: Slot, outcome: Option<HandlerOutcome>
     let is_last = state.scheduled == 0 && state.waiting.len() == 0;
     drop(state);
 
-    if let Some(batch) = pool.reports.add(report(slot, outcome).map(drop).boxed(), is_last) {
+    if let Some(batch) = pool.reports.add((slot, outcome), is_last) {
         let reporter = pool.clone();
-        pool.spawn(async move {
-            for report in batch.collect(reporter.sleep(BATCH_WAIT)).await {
-                reporter.spawn(report);
-            }
-        });
+        pool.spawn(async move { report_all(&reporter, batch.collect(reporter.sleep(BATCH_WAIT)).await) });
     }
     advance(pool);
+}
+
+/// Sends the successes of each partition in one call, so that a slow partition delays no other. Each other outcome gets
+/// its own call.
+fn report_all(pool: &Arc<Pool>, reports: Vec<(Slot, Option<HandlerOutcome>)>) {
+    let mut successes: BTreeMap<u16, Vec<_>> = BTreeMap::new();
+    let may_batch = reports.len() > 1 && pool.host.wants_batches();
+    let is_plain = |lease: &Lease| !lease.is_lost() && lease.note_return(&*pool.host) == Returned::InTime;
+    for (slot, outcome) in reports {
+        match outcome {
+            Some(HandlerOutcome::Complete(result)) if may_batch && is_plain(&slot.lease) => {
+                successes.entry(slot.lease.claimed.execution_id.partition()).or_default().push((slot, result));
+            }
+            outcome => pool.spawn(report(slot, outcome).map(drop)),
+        }
+    }
+
+    if !successes.is_empty() {
+        pool.ended(successes.values().flatten().map(|(slot, _)| &slot.lease));
+        advance(pool);
+    }
+    for successes in successes.into_values() {
+        pool.spawn(complete_together(pool.clone(), successes));
+    }
+}
+
+/// Reports successes in one call. One that it does not settle is sent again alone, and gets its retries there.
+async fn complete_together(pool: Arc<Pool>, successes: Vec<(Slot, Option<Bytes>)>) {
+    let completions = successes.iter().map(|(slot, result)| settle::completion(&slot.lease, result.clone()));
+    // If the whole call fails, each single one meets the cause again and handles it.
+    let mut replies =
+        pool.host.engine().complete_executions(completions.collect()).await.unwrap_or_default().into_iter();
+
+    for (slot, result) in successes {
+        if !matches!(replies.next(), Some(Ok(_))) || slot.lease.is_lingering() {
+            pool.spawn(report(slot, Some(HandlerOutcome::Complete(result))).map(drop));
+        }
+    }
 }
 
 /// Reports an outcome, or gives the task back if there is none. Returns the slot if the handler must run again.
@@ -217,7 +247,7 @@ async fn report(slot: Slot, outcome: Option<HandlerOutcome>) -> Option<Slot> {
     let Slot { pool, lease } = &slot;
     // A suspension keeps its slot for now, because it may turn out to be satisfied already.
     if !matches!(outcome, Some(HandlerOutcome::Suspend(_))) {
-        pool.ended(lease);
+        pool.ended([lease]);
         advance(pool);
     }
 

@@ -20,6 +20,7 @@ use crate::outcome::{CATEGORY_RESULT, CATEGORY_SUSPEND, HandlerOutcome};
 use crate::pool::Pool;
 use crate::renew::renewal;
 use crate::retry::{Until, retry};
+use bytes::Bytes;
 use leasehold_contract::{
     CancelExecution, CommandSource, CompleteExecution, EngineError, EngineResult, FailExecution, GiveBack,
     SuspendOutcome,
@@ -58,6 +59,19 @@ pub(crate) async fn check_in_time(pool: &Pool, lease: &Lease) -> EngineResult<()
     }
 }
 
+/// Returns the report of a success.
+pub(crate) fn completion(lease: &Lease, result_payload: Option<Bytes>) -> CompleteExecution {
+    let claimed = &lease.claimed;
+    CompleteExecution {
+        execution_id: claimed.execution_id,
+        fence: claimed.fence().into(),
+        attempt_index: Some(claimed.attempt_index),
+        result_payload,
+        result_encoding: None,
+        source: CommandSource::LeaseHolder,
+    }
+}
+
 /// Sends an outcome once.
 async fn send(pool: &Pool, lease: &Lease, outcome: HandlerOutcome) -> EngineResult<Settled> {
     let host = &pool.host;
@@ -69,10 +83,8 @@ async fn send(pool: &Pool, lease: &Lease, outcome: HandlerOutcome) -> EngineResu
     let source = CommandSource::LeaseHolder;
 
     match outcome {
-        HandlerOutcome::Complete(result_payload) => {
-            let args =
-                CompleteExecution { execution_id, fence, attempt_index, result_payload, result_encoding: None, source };
-            engine.complete_execution(args).await?;
+        HandlerOutcome::Complete(result) => {
+            engine.complete_execution(completion(lease, result)).await?;
         }
         HandlerOutcome::Fail { reason, category, class } => {
             let args = FailExecution {

@@ -3,7 +3,7 @@
 use crate::api::Api;
 use crate::error::Refusal;
 use leasehold_core::error::RefusalCause;
-use leasehold_core::ids::{ExecutionId, Namespace, SignalId};
+use leasehold_core::ids::{ExecutionId, Namespace, Runs, SignalId};
 use leasehold_core::mailbox::MailboxPolicy;
 use leasehold_core::partition::PartitionFamily;
 use leasehold_wire::fields::{or_default, parse, parse_optional};
@@ -16,6 +16,8 @@ pub(crate) struct Placement<'a> {
     pub namespace: &'a Namespace,
     pub idempotency_key: Option<&'a str>,
     pub policy_json: Option<&'a [u8]>,
+    /// The generator of a large batch, which has its own.
+    pub runs: Option<&'a Runs>,
 }
 
 impl Api {
@@ -49,7 +51,8 @@ impl Api {
         if let Some(mailbox) = MailboxPolicy::from_policy(placement.policy_json.unwrap_or_default())? {
             return Ok(mailbox.address(placement.namespace)?.place(uuid, &self.options.partitions));
         }
-        Ok(self.new_executions.execution_id(placement.namespace, placement.idempotency_key, uuid))
+        let runs = placement.runs.unwrap_or(&self.new_executions);
+        Ok(runs.execution_id(placement.namespace, placement.idempotency_key, uuid))
     }
 
     fn check_partition(&self, field: &str, partition: u16) -> Result<(), Refusal> {

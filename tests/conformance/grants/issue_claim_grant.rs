@@ -42,7 +42,7 @@ pub async fn the_promise_is_kept_beside_an_execution_that_stays_in_its_queue(cas
         created_at: case.now(),
         expires_at,
     };
-    assert_eq!(record.grant, Some(expected));
+    assert_eq!(record.grant, Some(Box::new(expected)));
     assert_eq!((record.last_mutation_at, record.last_transition_at), (case.now(), created_at));
     assert_eq!(case.vector(id).await, WAITING);
     let entry = case.entry(id).await;

@@ -185,7 +185,7 @@ pub async fn the_same_attempt_goes_on_once_under_the_next_epoch(case: &mut Case)
     let held = &waiting.held.execution;
     assert_eq!((again.attempt_id, again.attempt_index), (held.attempt_id, held.attempt_index));
     assert_eq!(again.lease_epoch.0, held.lease_epoch.0 + 1);
-    let attempt = case.record(waiting.id).await.attempt.clone().unwrap();
+    let attempt = case.record(waiting.id).await.attempt.as_deref().cloned().unwrap();
     assert_eq!((attempt.suspension_id, attempt.suspended_at), (None, None));
     let stale = case.engine.complete(&waiting.held.handle, None);
     case.other_refused(waiting.id, stale, "stale_lease").await;

@@ -317,7 +317,7 @@ impl History {
                     && told.worker_instance_id == attempt.worker_instance_id
             })
         };
-        for attempt in stored.attempts.iter().map(AsRef::as_ref).chain(&execution.attempt) {
+        for attempt in stored.attempts.iter().chain(&execution.attempt) {
             report.ensure(agrees(attempt), execution.id, Rule::AttemptHistory, || {
                 format!("attempt {} is stored as {} and told otherwise", attempt.index, attempt.attempt_id)
             });

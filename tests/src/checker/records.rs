@@ -48,7 +48,7 @@ fn attempts(stored: &Stored, report: &mut Report) {
     let execution = stored.execution.as_ref();
     let id = execution.id;
     let current = execution.attempt.iter();
-    let found: Vec<u32> = stored.attempts.iter().map(AsRef::as_ref).chain(current).map(|a| a.index.0).collect();
+    let found: Vec<u32> = stored.attempts.iter().chain(current).map(|a| a.index.0).collect();
     let wanted: Vec<u32> = (0..execution.total_attempt_count).collect();
     report.ensure(found == wanted, id, Rule::AttemptRows, || {
         format!("{} counted, found {found:?}", execution.total_attempt_count)

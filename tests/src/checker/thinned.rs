@@ -34,7 +34,7 @@ fn opening(of: &Fact) -> Fact {
 
 impl Thinned {
     pub fn of(stored: &Stored, first_entry: Option<&StepEntry>, assumptions: Assumptions) -> Self {
-        let mut attempts = stored.attempts.iter().map(AsRef::as_ref).chain(&stored.execution.attempt);
+        let mut attempts = stored.attempts.iter().chain(&stored.execution.attempt);
         Self {
             applies: matches!(stored.execution.message(), Ok(Some(message)) if message.is_actor),
             journal_from: first_entry.filter(|_| !assumptions.clock_stepped_back).map(|entry| entry.at.plus(1)),

@@ -173,7 +173,7 @@ impl Oracle {
                 executions.get(id).filter(|one| matches!(one.message(), Ok(Some(link)) if link.is_actor))
             {
                 let former = backend.list_attempts(*id, None, 1).await.expect("nothing goes wrong here");
-                let first = former.first().map(AsRef::as_ref).or(message.attempt.as_ref());
+                let first = former.first().map(AsRef::as_ref).or(message.attempt.as_deref());
                 let stored = first.filter(|first| first.index.0 == 0 && first.lease_id == *lease);
                 if stored.is_some() || of_first_attempts.contains(lease) {
                     opened.insert(*lease);

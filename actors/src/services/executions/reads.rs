@@ -209,7 +209,7 @@ mod tests {
     use crate::tests::fixture;
 
     fn attempt(index: u32) -> Attempt {
-        Attempt { index: AttemptIndex(index), ..fixture::claimed().attempt.clone().unwrap() }
+        Attempt { index: AttemptIndex(index), ..fixture::claimed().attempt.as_deref().cloned().unwrap() }
     }
 
     fn indexes(ended: &[u32], current: u32, limit: usize) -> (Vec<u32>, Option<u32>) {

@@ -97,7 +97,7 @@ pub(super) fn unwinding(execution: &Execution, review: &Review) -> Option<Blocke
 fn was_running_at_cancel(execution: &Execution) -> bool {
     let is_foreign = execution.cancelled_by.as_deref().is_some_and(|by| !CommandSource::parse(by).is_worker());
     let was_running = |attempt: &Attempt| attempt.suspended_at.is_none() && attempt.ended_at == execution.completed_at;
-    is_foreign && execution.attempt.as_ref().is_some_and(was_running)
+    is_foreign && execution.attempt.as_deref().is_some_and(was_running)
 }
 
 /// Returns the blocker for a lease that is kept after a cancellation or timeout, while its handler may still run.

@@ -27,7 +27,7 @@ impl Policy {
         });
 
         Ok(Self {
-            base: execution.spec.policy.clone(),
+            base: execution.spec.policy.as_deref().cloned(),
             after_failure: execution.hook()?,
             quota_policy_id: execution.quota_policy_id(),
             quota_key: execution.quota_key()?.map(|key| key.name),

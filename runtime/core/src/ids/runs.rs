@@ -3,6 +3,7 @@
 //! An id determines its partition, and random ids spread evenly. But a store writes sixteen items in one partition for
 //! half the cost of sixteen separate changes. Executions that are created together are also claimed and completed
 //! together. So ids stay random, but sixteen in a row share a partition. In this file, such a series is a *run*.
+//! A large batch gets longer runs.
 //!
 //! In a cluster, a run uses one of this node's own partitions, its *homes*, so that the work needs no other node.
 
@@ -16,7 +17,13 @@ use super::{ExecutionId, Namespace};
 use crate::partition::{PartitionConfig, PartitionFamily};
 
 /// The number of consecutive ids that share a partition.
-const RUN: u32 = 16;
+const RUN: u16 = 16;
+
+/// The longest run of a batch.
+const BATCH_RUN_MAX: usize = 128;
+
+/// A batch has at least this many runs, because its executions may be heavy work that one partition should not get.
+const BATCH_RUNS_MIN: usize = 4;
 
 /// The execution partitions that this node owns, in which new runs start. If the list is empty, a run may start in any.
 #[derive(Debug, Default)]
@@ -47,18 +54,26 @@ pub struct Runs {
     config: PartitionConfig,
     /// The partition of the current run in the upper 16 bits, and the number of its remaining ids in the lower 16.
     run: AtomicU32,
+    /// The number of ids in a run.
+    length: u16,
     homes: Option<Arc<Homes>>,
 }
 
 impl Runs {
     /// Returns a generator whose runs may start in any partition.
     pub const fn new(config: PartitionConfig) -> Self {
-        Self { config, run: AtomicU32::new(0), homes: None }
+        Self { config, run: AtomicU32::new(0), length: RUN, homes: None }
     }
 
     /// Returns a generator whose runs start in one of `homes`. A home that `config` does not have is not used.
     pub fn near(config: PartitionConfig, homes: Arc<Homes>) -> Self {
         Self { homes: Some(homes), ..Self::new(config) }
+    }
+
+    /// Returns a generator with longer runs for a batch of `count` executions, or `None` if the batch is small.
+    pub fn for_batch(&self, count: usize) -> Option<Self> {
+        let length = count.div_ceil(BATCH_RUNS_MIN).min(BATCH_RUN_MAX) as u16;
+        (length > RUN).then(|| Self { length, homes: self.homes.clone(), ..Self::new(self.config) })
     }
 
     /// Builds the id of a new execution. An idempotency key determines the partition, so that a repeat finds it.
@@ -83,7 +98,7 @@ impl Runs {
                 return Some(run - 1);
             }
             opened = home().unwrap_or(own);
-            Some(u32::from(opened) << 16 | (RUN - 1))
+            Some(u32::from(opened) << 16 | u32::from(self.length - 1))
         };
         let (Ok(run) | Err(run)) = self.run.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
 
@@ -119,6 +134,20 @@ mod tests {
             assert!(all.len() > usize::from(num_flow_partitions.min(8)) / 2, "{all:?}");
             assert_eq!(placed.iter().collect::<BTreeSet<_>>().len(), placed.len());
         }
+    }
+
+    #[test]
+    fn a_batch_has_longer_runs_but_at_least_four() {
+        let config = PartitionConfig::default();
+        let lengths = |count: usize| {
+            let runs = Runs::new(config).for_batch(count)?;
+            let partition = |seed| config.partition_of(PartitionFamily::Flow, runs.place(uuid(seed)).as_bytes());
+            let partitions: Vec<_> = (1..=count as u128).map(partition).collect();
+            Some(partitions.chunk_by(|one, next| one == next).map(<[_]>::len).collect::<Vec<_>>())
+        };
+        assert_eq!(lengths(64), None);
+        assert_eq!(lengths(100), Some(vec![25; 4]));
+        assert_eq!(lengths(600), Some(vec![128, 128, 128, 128, 88]));
     }
 
     #[test]

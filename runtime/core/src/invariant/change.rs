@@ -127,7 +127,7 @@ fn check_previous_attempt(old: &Execution, new: &Execution, written: &[Arc<Attem
     let previous = old.attempt.as_ref().filter(|_| new.total_attempt_count > old.total_attempt_count);
     let holds = match (previous, written) {
         (None, []) => true,
-        (Some(before), [after]) if before.lifecycle.is_terminal() => **after == *before,
+        (Some(before), [after]) if before.lifecycle.is_terminal() => **after == **before,
         (Some(before), [after]) => {
             after.attempt_id == before.attempt_id
                 && after.index == before.index
@@ -234,7 +234,7 @@ fn attempt(old: &Execution, new: &Execution) -> Result<(), Violation> {
                     before.attempt_id == after.attempt_id && before.index == after.index,
                     "an attempt keeps its id and index",
                 )?;
-                let is_blanked = new.is_erased() && before.blanked() == *after;
+                let is_blanked = new.is_erased() && before.blanked() == **after;
                 rule(!before.lifecycle.is_terminal() || before == after || is_blanked, "an ended attempt never changes")
             }
             _ => rule(false, "an attempt comes only by being counted"),
@@ -306,7 +306,7 @@ fn queue(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violati
             || old.vector().attempt_state() != AttemptState::AttemptInterrupted
             || old.vector().is_reclaimable()
             || new.total_attempt_count == old.total_attempt_count
-            || (old.has_stream() && old.attempt.as_ref().is_some_and(Attempt::was_cut_off)),
+            || (old.has_stream() && old.attempt.as_deref().is_some_and(Attempt::was_cut_off)),
         "an interrupted attempt goes on, it is not replaced",
     )?;
 

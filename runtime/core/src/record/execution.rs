@@ -35,7 +35,7 @@ pub struct ExecutionSpec {
     /// The encoding of the payload; the engine does not interpret it.
     pub payload_encoding: Option<Arc<str>>,
     /// Retry, timeout and routing rules.
-    pub policy: Option<ExecutionPolicy>,
+    pub policy: Option<Box<ExecutionPolicy>>,
     /// Capabilities a worker must have.
     pub requirements: CapabilitySet,
     /// When it was created.
@@ -97,6 +97,8 @@ pub enum ResultRef {
 }
 
 /// The durable unit of work.
+///
+/// Each change copies the record, so its large parts are behind pointers. That does not change their encoding.
 #[derive(Clone, Debug, PartialEq, bincode::Encode, bincode::Decode)]
 pub struct Execution {
     /// Its identity; the partition is part of it for life.
@@ -118,14 +120,14 @@ pub struct Execution {
     /// The number of attempts so far, which is also the index of the next one.
     pub total_attempt_count: u32,
     /// The live or last attempt.
-    pub attempt: Option<Attempt>,
+    pub attempt: Option<Arc<Attempt>>,
     /// Why the next attempt will exist.
     pub pending: Option<Pending>,
     /// The epoch of the last lease ever issued; 0 when none was.
     pub lease_epoch: LeaseEpoch,
     /// The lease while the execution is active; kept after it lapsed or was
     /// revoked, since it names who had it.
-    pub lease: Option<Lease>,
+    pub lease: Option<Arc<Lease>>,
     /// When the lease was marked as lapsed.
     pub lease_expired_at: Option<TimestampMs>,
     /// When the lease was revoked.
@@ -133,7 +135,7 @@ pub struct Execution {
     /// Why the lease was revoked.
     pub lease_revoke_reason: Option<String>,
     /// The *grant*, which reserves the execution for one worker's later claim.
-    pub grant: Option<Grant>,
+    pub grant: Option<Box<Grant>>,
     /// Retries so far.
     pub retry_count: u32,
     /// Replays so far.
@@ -194,6 +196,11 @@ impl Execution {
     pub(crate) fn transition_of_lease(&mut self, vector: StateVector, now: TimestampMs) {
         self.vector = vector;
         self.last_mutation_at = now;
+    }
+
+    /// Returns the live or last attempt for a change. Earlier versions of the record keep their copy.
+    pub(crate) fn attempt_mut(&mut self) -> Option<&mut Attempt> {
+        self.attempt.as_mut().map(Arc::make_mut)
     }
 
     /// The pointer to the live or last attempt; 0 before the first claim.
@@ -297,7 +304,7 @@ impl Execution {
 
     /// Returns the grant, unless it has expired.
     pub fn live_grant(&self, now: TimestampMs) -> Option<&Grant> {
-        self.grant.as_ref().filter(|grant| grant.is_live(now))
+        self.grant.as_deref().filter(|grant| grant.is_live(now))
     }
 
     /// Returns the maximum number of reclaims in a row. `argument` applies only to an execution without a policy.

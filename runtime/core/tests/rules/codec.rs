@@ -14,6 +14,7 @@ use leasehold_core::record::tag_index::TagEntry;
 use leasehold_core::record::{Attempt, AttemptTimeout, Execution, Idempotency, IdempotencyKey, Lane, Record};
 use leasehold_core::tags::{MAX_TAG_KEY_BYTES, MAX_TAG_VALUE_BYTES, MAX_TAGS};
 use std::fmt::{Debug, Write};
+use std::sync::Arc;
 use uuid::Uuid;
 
 /// An execution with nearly every field in use: a running retry.
@@ -187,7 +188,7 @@ fn noise_is_refused() {
 #[test]
 fn a_record_over_the_limit_is_not_written() {
     let mut execution = rich();
-    let attempt = execution.attempt.as_mut().unwrap();
+    let attempt = Arc::make_mut(execution.attempt.as_mut().unwrap());
     attempt.worker_id = WorkerId::new("w");
     attempt.policy_json = Some("p".repeat(RECORD_BYTES_MAX));
     corrupt(encode(&execution), "larger than the limit");

@@ -201,7 +201,7 @@ fn failure_texts_are_cut_to_their_bounds() {
     args.failure_category = "\0".repeat(KIND_BYTES_MAX);
     args.source = holder();
     world.run(args).unwrap();
-    let attempt = world.execution(id).attempt.clone().unwrap();
+    let attempt = world.execution(id).attempt.as_deref().cloned().unwrap();
     assert!(attempt.failure_reason.unwrap().len() <= REASON_BYTES_MAX);
     assert!(attempt.failure_category.unwrap().len() <= KIND_BYTES_MAX);
 }

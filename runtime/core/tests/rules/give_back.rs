@@ -135,7 +135,13 @@ fn a_task_that_is_given_back_is_claimed_again_as_the_first_time() {
         let task = |w: &World, held: &ClaimedExecution| {
             let it = w.execution(execution_id);
             let time = it.attempt_timeout_at().map(|at| at.since(w.now));
-            (held.kind, held.attempt_index, it.attempt.clone().unwrap().lineage, it.lease_reclaim_count, time)
+            (
+                held.kind,
+                held.attempt_index,
+                it.attempt.as_deref().cloned().unwrap().lineage,
+                it.lease_reclaim_count,
+                time,
+            )
         };
         let (before, records) = (standing(&w), w.records.len());
         let mut held = claim(&mut w, execution_id);

@@ -21,26 +21,35 @@ fn every_broken_record_is_noticed_by_its_rule() {
         (S::Revoked, "the revocation is dated exactly while revoked", |e| e.lease_revoked_at = None),
         (S::Revoked, "a revocation has a reason", |e| e.lease_revoke_reason = None),
         (S::Leased, "the lease has the last epoch issued", |e| e.lease_epoch = LeaseEpoch(9)),
-        (S::Leased, "a lease expires its time after the last renewal", |e| e.lease.as_mut().unwrap().ttl_ms += 1),
+        (S::Leased, "a lease expires its time after the last renewal", |e| {
+            Arc::make_mut(e.lease.as_mut().unwrap()).ttl_ms += 1
+        }),
         (S::Leased, "renewal is advised at two thirds", |e| {
-            e.lease.as_mut().unwrap().renewal_deadline = TimestampMs(0);
+            Arc::make_mut(e.lease.as_mut().unwrap()).renewal_deadline = TimestampMs(0);
         }),
         (S::Leased, "a lease is renewed after it was issued", |e| {
-            e.lease.as_mut().unwrap().acquired_at = TimestampMs(i64::MAX);
+            Arc::make_mut(e.lease.as_mut().unwrap()).acquired_at = TimestampMs(i64::MAX);
         }),
         (S::Leased, "the first claim starts the execution, its first attempt and its epochs", |e| e.started_at = None),
-        (S::RetryEligible, "the current attempt is the last of all", |e| e.attempt.as_mut().unwrap().index.0 = 4),
-        (S::RetryEligible, "every attempt had a lease", |e| e.total_attempt_count = 2),
-        (S::Leased, "the attempt belongs to the execution", |e| e.attempt.as_mut().unwrap().execution = 0),
-        (S::Leased, "lease and attempt agree on each other and on the worker", |e| {
-            e.attempt.as_mut().unwrap().worker_instance_id = leasehold_core::ids::WorkerInstanceId::new("other");
+        (S::RetryEligible, "the current attempt is the last of all", |e| {
+            Arc::make_mut(e.attempt.as_mut().unwrap()).index.0 = 4
         }),
-        (S::Completed, "an attempt is dated when it ends", |e| e.attempt.as_mut().unwrap().ended_at = None),
+        (S::RetryEligible, "every attempt had a lease", |e| e.total_attempt_count = 2),
+        (S::Leased, "the attempt belongs to the execution", |e| {
+            Arc::make_mut(e.attempt.as_mut().unwrap()).execution = 0
+        }),
+        (S::Leased, "lease and attempt agree on each other and on the worker", |e| {
+            Arc::make_mut(e.attempt.as_mut().unwrap()).worker_instance_id =
+                leasehold_core::ids::WorkerInstanceId::new("other");
+        }),
+        (S::Completed, "an attempt is dated when it ends", |e| {
+            Arc::make_mut(e.attempt.as_mut().unwrap()).ended_at = None
+        }),
         (S::Resumable, "the attempt stands where the state vector says", |e| {
-            e.attempt.as_mut().unwrap().lifecycle = AttemptLifecycle::Started;
+            Arc::make_mut(e.attempt.as_mut().unwrap()).lifecycle = AttemptLifecycle::Started;
         }),
         (S::Resumable, "a suspended attempt says since when and for what", |e| {
-            e.attempt.as_mut().unwrap().suspension_id = None;
+            Arc::make_mut(e.attempt.as_mut().unwrap()).suspension_id = None;
         }),
         (S::RetryDelayed, "a pending retry or replay says why, and nothing else does", |e| e.pending = None),
         (S::Eligible, "a priority lies between 0 and 9000", |e| e.priority = 9001),
@@ -145,8 +154,10 @@ fn what_must_never_change_is_noticed() {
         }),
         ("the start is dated once", |e| e.started_at = Some(TimestampMs(1))),
         ("the epoch moves only with a lease", |e| e.lease_epoch = LeaseEpoch(2)),
-        ("an ended attempt never changes", |e| e.attempt.as_mut().unwrap().ended_at = Some(TimestampMs(1))),
-        ("an attempt keeps its id and index", |e| e.attempt.as_mut().unwrap().index.0 = 1),
+        ("an ended attempt never changes", |e| {
+            Arc::make_mut(e.attempt.as_mut().unwrap()).ended_at = Some(TimestampMs(1))
+        }),
+        ("an attempt keeps its id and index", |e| Arc::make_mut(e.attempt.as_mut().unwrap()).index.0 = 1),
         ("retries are counted one at a time and start over with a replay", |e| e.retry_count = 0),
         ("reclaims are counted one at a time", |e| e.lease_reclaim_count = 1),
         ("a change of priority is told once", |e| e.priority = 6),
@@ -164,7 +175,7 @@ fn a_new_lease_raises_the_epoch_by_one() {
     let mut jumped = (*new).clone();
     jumped.spec = old.spec.clone();
     jumped.lease_epoch = LeaseEpoch(2);
-    jumped.lease.as_mut().unwrap().lease_epoch = LeaseEpoch(2);
+    Arc::make_mut(jumped.lease.as_mut().unwrap()).lease_epoch = LeaseEpoch(2);
     noticed(&old, &jumped, &[], "every lease raises the epoch by one");
 }
 

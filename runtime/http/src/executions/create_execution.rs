@@ -19,7 +19,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use leasehold_contract::{CreateExecution, CreateOutcome, DIFFERS_UNKNOWN};
-use leasehold_core::ids::LaneId;
+use leasehold_core::ids::{LaneId, Runs};
 use leasehold_wire::{CreateExecutionAnswer, CreateExecutionRequest, fields};
 
 impl Requested for CreateExecutionRequest {
@@ -65,6 +65,7 @@ pub(crate) async fn command(
     request: CreateExecutionRequest,
     api: &Api,
     policies: &mut Policies,
+    runs: Option<&Runs>,
 ) -> Result<(CreateExecution, Repeatable), Refusal> {
     let namespace = api.namespace(request.namespace.as_deref())?;
     let lane_id: LaneId = fields::or_default("lane_id", request.lane_id.as_deref())?;
@@ -79,6 +80,7 @@ pub(crate) async fn command(
             namespace: &namespace,
             idempotency_key: request.idempotency_key.as_deref(),
             policy_json: policy_json.as_deref(),
+            runs,
         })
         .await?;
 
@@ -114,7 +116,7 @@ pub(crate) async fn handle(
     Body(request): Body<CreateExecutionRequest>,
 ) -> Result<(StatusCode, Json<CreateExecutionAnswer>), Refusal> {
     let is_new = request.execution_id.is_none();
-    let (mut command, repeatable) = command(request, &api, &mut Policies::default()).await?;
+    let (mut command, repeatable) = command(request, &api, &mut Policies::default(), None).await?;
     trace.attach(&mut command);
     // An id that the server has just generated cannot exist yet, which saves the engine a read.
     let outcome =

@@ -45,12 +45,15 @@ pub(crate) async fn handle(
     let mut commands = Vec::with_capacity(request.executions.len());
     let mut items = Vec::with_capacity(request.executions.len());
     let mut policies = Policies::default();
+    let runs = api.new_executions.for_batch(request.executions.len());
     for item in request.executions {
-        items.push(create_execution::command(item, &api, &mut policies).await.map(|(mut command, repeatable)| {
-            trace.attach(&mut command);
-            commands.push(command);
-            repeatable
-        }));
+        items.push(create_execution::command(item, &api, &mut policies, runs.as_ref()).await.map(
+            |(mut command, repeatable)| {
+                trace.attach(&mut command);
+                commands.push(command);
+                repeatable
+            },
+        ));
     }
 
     let created =

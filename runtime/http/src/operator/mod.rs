@@ -26,7 +26,7 @@ pub(crate) async fn compare_execution(
     Target(existing): Target,
     Body(body): Body<CreateExecutionRequest>,
 ) -> Result<Json<CompareExecutionAnswer>, Refusal> {
-    let (request, _) = command(body, &api, &mut Policies::default()).await?;
+    let (request, _) = command(body, &api, &mut Policies::default(), None).await?;
     let differs = api.engine.compare_execution(existing, &request).await?;
     Ok(Json(CompareExecutionAnswer { differs: differs.into_iter().map(str::to_owned).collect() }))
 }

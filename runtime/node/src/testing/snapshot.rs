@@ -135,7 +135,7 @@ impl NodeSnapshot {
         let Some(snapshots) = partition_snapshots(engines).await else { return Self::default() };
         let leased = snapshots.iter().flat_map(|one| &one.leased);
         let leases = leased.filter_map(|(execution, promised_until)| {
-            let (lease, attempt_index) = (execution.lease.clone()?, execution.current_attempt_index());
+            let (lease, attempt_index) = (execution.lease.as_deref()?.clone(), execution.current_attempt_index());
             Some(Held { execution_id: execution.id, lease, attempt_index, promised_until: *promised_until })
         });
         let partitions = engines[0].router().routes().partitions().iter().zip(&snapshots);

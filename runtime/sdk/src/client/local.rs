@@ -16,7 +16,7 @@ use leasehold_contract::{
     CreateExecution, CreateOutcome, DeliverSignal, Engine, EngineError, EngineResult, Executions, FlowNodeSpec,
     FlowSpec, Flows, SignalOutcome, SubmitFlowOutcome, Suspension,
 };
-use leasehold_core::ids::ExecutionId;
+use leasehold_core::ids::{ExecutionId, Runs};
 use leasehold_macros::async_impl;
 use std::future::poll_fn;
 use std::pin::pin;
@@ -155,11 +155,13 @@ fn declare(engine: &EngineHandle, flow: FlowDraft) -> EngineResult<FlowSpec> {
     flow.finish(flow_id, env.options.partitions.of_flow(flow_id), now)
 }
 
-/// Turns a draft into the arguments of a create, and generates its id unless the caller chose one.
-fn place(engine: &EngineHandle, submission: Draft) -> EngineResult<Create> {
+/// Turns a draft into the arguments of a create, and generates its id unless the caller chose one. A large batch
+/// has its own `runs`.
+fn place(engine: &EngineHandle, submission: Draft, runs: Option<&Runs>) -> EngineResult<Create> {
     let env = engine.env();
     let is_new_id = !submission.has_id();
-    let args = submission.place(env.time.now(), &*env.entropy, &env.options.partitions, &env.new_executions)?;
+    let runs = runs.unwrap_or(&env.new_executions);
+    let args = submission.place(env.time.now(), &*env.entropy, &env.options.partitions, runs)?;
     Ok((args, is_new_id))
 }
 
@@ -201,7 +203,7 @@ impl Target for Local {
         let key_guards = self.order.enter(std::slice::from_ref(&submission)).await;
         submission.encode(self, None).await?;
         let can_resend = lost_response::can_resend(&submission);
-        let creates = [place(&self.engine, submission)?];
+        let creates = [place(&self.engine, submission, None)?];
 
         let mut replies = self.create_all(&creates, key_guards, |mut one| self.create_one(one.remove(0))).await;
         if can_resend {
@@ -211,14 +213,16 @@ impl Target for Local {
     }
 
     async fn place_in_inbox(&self, submission: Draft) -> EngineResult<(CreateExecution, u16)> {
-        Ok((place(&self.engine, submission)?.0, self.engine.env().options.partitions.num_flow_partitions))
+        Ok((place(&self.engine, submission, None)?.0, self.engine.env().options.partitions.num_flow_partitions))
     }
 
     async fn create_batch(&self, mut submissions: Vec<Draft>) -> Vec<EngineResult<Created>> {
         let key_guards = self.order.enter(&submissions).await;
         encode_all(self, &mut submissions).await;
         let can_resend = submissions.iter().all(lost_response::can_resend);
-        let (commands, places) = sendable(submissions.into_iter().map(|submission| place(&self.engine, submission)));
+        let runs = self.engine.env().new_executions.for_batch(submissions.len());
+        let placed = submissions.into_iter().map(|submission| place(&self.engine, submission, runs.as_ref()));
+        let (commands, places) = sendable(placed);
 
         let mut replies = self.create_all(&commands, key_guards, |many| self.create_many(many)).await;
         if can_resend {

@@ -361,7 +361,7 @@ broken_by! {
         let id = bench.created().await;
         let (claim, other) = (bench.claim(id), LeaseId::from_uuid(bench.mint()));
         bench.run_but(claim, |set| alter(set, |execution| {
-            if let Some(attempt) = &mut execution.attempt {
+            if let Some(attempt) = execution.attempt.as_mut().map(std::sync::Arc::make_mut) {
                 attempt.lease_id = other;
             }
         })).await;

@@ -47,7 +47,9 @@ fn policy(policy: &ExecutionPolicy) -> usize {
         .chain(policy.suspension_policy.iter().map(|suspension| &suspension.timeout_behavior))
         .chain(policy.stream_policy.iter().map(|stream| &stream.durability_mode));
     let all = retry.chain(tiers.flat_map(|tier| [&tier.provider, &tier.model])).chain(others);
-    list(&policy.budget_ids) + all.map(|text| 2 * size_of::<String>() + block(text.capacity())).sum::<usize>()
+    block(size_of_val(policy))
+        + list(&policy.budget_ids)
+        + all.map(|text| 2 * size_of::<String>() + block(text.capacity())).sum::<usize>()
 }
 
 fn attempt(attempt: &Attempt) -> usize {
@@ -59,7 +61,7 @@ fn attempt(attempt: &Attempt) -> usize {
         Lineage::Replay { replay_reason, replay_requested_by, .. } => texts([replay_reason, replay_requested_by]),
     };
     let own = [&attempt.suspension_id, &attempt.failure_reason, &attempt.failure_category, &attempt.policy_json];
-    NAMES + lineage + texts(own.into_iter().flatten())
+    block(size_of_val(attempt)) + NAMES + lineage + texts(own.into_iter().flatten())
 }
 
 fn execution(one: &Execution) -> usize {
@@ -85,7 +87,7 @@ fn execution(one: &Execution) -> usize {
     });
     let grant = one.grant.as_ref().map_or(0, |grant| {
         let own = [&grant.capability_hash, &grant.route_snapshot_json, &grant.admission_summary];
-        NAMES + texts(own.into_iter().flatten())
+        block(size_of_val(&**grant)) + NAMES + texts(own.into_iter().flatten())
     });
     let extras = one.extras.get().map_or(0, |extras| {
         let key = extras.idempotency_key.as_ref().map_or(0, |key| block(key.len()));
@@ -98,12 +100,12 @@ fn execution(one: &Execution) -> usize {
     let blocks = block(size_of_val(one)) + block(size_of_val(spec)) + block(size_of_val(&*one.tags));
     blocks
         + names.map(|name| block(name.len())).sum::<usize>()
-        + spec.policy.as_ref().map_or(0, policy)
+        + spec.policy.as_deref().map_or(0, policy)
         + 2 * requirements
         + tags(&one.tags)
         + texts(own.into_iter().flatten())
-        + one.attempt.as_ref().map_or(0, attempt)
-        + one.lease.as_ref().map_or(0, |_| NAMES)
+        + one.attempt.as_deref().map_or(0, attempt)
+        + one.lease.as_deref().map_or(0, |lease| block(size_of_val(lease)) + NAMES)
         + pending
         + grant
         + extras
@@ -119,7 +121,7 @@ fn member(member: &Member) -> usize {
 pub(crate) fn of_record(record: &Record) -> usize {
     match record {
         Record::Execution(one) => execution(one),
-        Record::Attempt(one) => block(size_of::<Attempt>()) + attempt(one),
+        Record::Attempt(one) => attempt(one),
         Record::Idempotency(_) | Record::Lane(_) => NAMES,
         Record::Named(one) => block(one.weight()),
         Record::Wait(WaitRecord::SignalBytes(one)) => NAMES + list(&one.bytes),

@@ -501,7 +501,7 @@ impl CreateExecution {
                 kind: self.execution_kind.clone(),
                 creator_identity: self.creator_identity.clone(),
                 payload_encoding: self.payload_encoding.clone(),
-                policy,
+                policy: policy.map(Box::new),
                 requirements,
                 created_at: now,
             }),

@@ -68,7 +68,7 @@ impl CancelExecution {
             }
         }
 
-        let current = execution.lease.as_ref().filter(|_| vector.is_active()).map(crate::record::Lease::fence);
+        let current = execution.lease.as_deref().filter(|_| vector.is_active()).map(crate::record::Lease::fence);
         let stale = current.is_some() && fence.is_some() && current != fence;
         if stale && self.source != Source::OperatorOverride {
             return Err(StateKind::StaleLease.into());

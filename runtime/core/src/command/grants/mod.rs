@@ -53,7 +53,7 @@ impl Terms<'_> {
 pub(super) fn issue(view: &mut View<'_>, execution: &Execution, terms: &Terms<'_>, now: TimestampMs) -> TimestampMs {
     let expires_at = now.plus(terms.grant_ttl_ms);
     let mut next = execution.clone();
-    next.grant = Some(Grant {
+    next.grant = Some(Box::new(Grant {
         purpose: terms.purpose,
         worker_id: terms.worker_id.clone(),
         worker_instance_id: terms.worker_instance_id.clone(),
@@ -62,7 +62,7 @@ pub(super) fn issue(view: &mut View<'_>, execution: &Execution, terms: &Terms<'_
         admission_summary: terms.admission_summary.map(str::to_owned),
         created_at: now,
         expires_at,
-    });
+    }));
     next.last_mutation_at = now;
     view.put_execution(Arc::new(next));
     expires_at

@@ -72,7 +72,7 @@ impl ExecutionRule for Delay {
         // `suspension_id` also stores why an attempt was interrupted. `GIVEN_BACK` makes the next claim start a new
         // attempt, so that the repeated output goes to a new stream.
         let starts_over = gives_back && next.has_stream();
-        if let Some(attempt) = next.attempt.as_mut().filter(|_| starts_over) {
+        if let Some(attempt) = next.attempt_mut().filter(|_| starts_over) {
             attempt.suspension_id = Some(Attempt::GIVEN_BACK.to_owned());
         }
 

@@ -149,7 +149,7 @@ pub(crate) struct Held {
     /// The execution, ready to be changed.
     pub execution: Arc<Execution>,
     /// Its live lease.
-    pub lease: Lease,
+    pub lease: Arc<Lease>,
 }
 
 /// Checks that the execution has a live lease and that the caller holds it. Every write under a lease calls this.

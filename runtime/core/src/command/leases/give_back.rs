@@ -225,7 +225,7 @@ fn unclaim(view: &mut View<'_>, next: &mut Execution, lease: &Lease, now: Timest
 
 /// Lets the attempt wait for its next lease again.
 fn reopen(next: &mut Execution, cause: &str, now: TimestampMs) -> StateVector {
-    if let Some(attempt) = next.attempt.as_mut() {
+    if let Some(attempt) = next.attempt_mut() {
         attempt.lifecycle = AttemptLifecycle::Suspended;
         attempt.ended_at = None;
         attempt.suspended_at.get_or_insert(now);
@@ -244,7 +244,7 @@ fn withdraw_attempt(
     now: TimestampMs,
 ) -> Result<StateVector, EngineError> {
     let missing = || EngineError::corruption("execution", "attempt", "missing before the one that is withdrawn");
-    let withdrawn = next.attempt.take().ok_or_else(missing)?;
+    let withdrawn = Arc::unwrap_or_clone(next.attempt.take().ok_or_else(missing)?);
     let timeout = next.attempt_timeout.take();
     next.total_attempt_count = withdrawn.index.0;
 
@@ -253,7 +253,7 @@ fn withdraw_attempt(
         let key = RecordKey::Attempt(AttemptKey { index, ..withdrawn.key() });
         let Some(Record::Attempt(previous)) = view.get(&key) else { return Err(missing()) };
         view.set(key, None);
-        next.attempt = Some(Arc::unwrap_or_clone(previous));
+        next.attempt = Some(previous);
     } else {
         next.started_at = None;
     }
@@ -267,21 +267,21 @@ fn withdraw_attempt(
             vector.replayed(Park::Eligible)
         }
         Lineage::Retry { retry_reason: reason, previous_attempt_index } => {
-            let &Attempt { lease_epoch, attempt_id, .. } = next.attempt.as_ref().ok_or_else(missing)?;
+            let &Attempt { lease_epoch, attempt_id, .. } = next.attempt.as_deref().ok_or_else(missing)?;
             next.pending = Some(Pending::Retry { reason, previous_attempt_index, lease_epoch, attempt_id });
             vector.retry_scheduled().parked(Park::Eligible)
         }
         // This attempt only existed to give an interrupted run a new stream. No lease had been lost.
-        Lineage::Reclaim { .. } if next.attempt.as_ref().is_some_and(Attempt::was_cut_off) => {
+        Lineage::Reclaim { .. } if next.attempt.as_deref().is_some_and(Attempt::was_cut_off) => {
             next.attempt_timeout = timeout;
             reopen(next, Attempt::GIVEN_BACK, now)
         }
         // Put the lost lease back, so that the execution can be reclaimed again, and take back the reclaim's count.
         Lineage::Reclaim { reclaim_reason, .. } => {
-            let attempt = next.attempt.as_mut().ok_or_else(missing)?;
+            let attempt = next.attempt_mut().ok_or_else(missing)?;
             let lost_at = attempt.ended_at.take().map_or(now, |at| at.min(now));
             attempt.lifecycle = AttemptLifecycle::Started;
-            next.lease = Some(lost_lease(attempt, lease, lost_at));
+            next.lease = Some(Arc::new(lost_lease(attempt, lease, lost_at)));
             next.lease_reclaim_count = next.lease_reclaim_count.saturating_sub(next.costs_reclaim().into());
             if reclaim_reason == OwnershipState::LeaseRevoked.as_str() {
                 next.lease_revoked_at = Some(lost_at);

@@ -43,7 +43,7 @@ pub struct GrantGrace {
 
 /// Returns the lease, unless it is marked as expired or revoked.
 fn live_lease(execution: &Execution) -> Option<&Lease> {
-    execution.lease.as_ref().filter(|_| !execution.vector().is_reclaimable())
+    execution.lease.as_deref().filter(|_| !execution.vector().is_reclaimable())
 }
 
 impl GrantGrace {

@@ -151,7 +151,7 @@ pub(crate) fn start_attempt(
 
     // Move the previous attempt out of the execution, into a record of its own.
     let index = AttemptIndex(execution.total_attempt_count);
-    if let Some(mut previous) = next.attempt.take() {
+    if let Some(mut previous) = next.attempt.take().map(Arc::unwrap_or_clone) {
         if !previous.lifecycle.is_terminal() {
             previous.end(AttemptLifecycle::InterruptedReclaimed, now);
         }
@@ -161,7 +161,7 @@ pub(crate) fn start_attempt(
 
     let lineage = lineage(execution, kind);
     let lease = lease(execution, grantee, fresh.attempt_id, now);
-    next.attempt = Some(Attempt {
+    next.attempt = Some(Arc::new(Attempt {
         attempt_id: fresh.attempt_id,
         execution: execution.id.uuid().as_u128(),
         index,
@@ -180,7 +180,7 @@ pub(crate) fn start_attempt(
         failure_reason: None,
         failure_category: None,
         policy_json: fresh.policy_json,
-    });
+    }));
     next.total_attempt_count += 1;
     next.pending = None;
     if next.started_at.is_none() {
@@ -216,7 +216,7 @@ pub(crate) fn resume_attempt(
 ) -> Result<ClaimedExecution, EngineError> {
     let mut next = execution.clone();
     let missing = || EngineError::corruption("execution", "attempt", "missing on an interrupted execution");
-    let attempt = next.attempt.as_mut().ok_or_else(missing)?;
+    let attempt = next.attempt_mut().ok_or_else(missing)?;
     let stored_remaining_ms = match execution.attempt_timeout {
         Some(AttemptTimeout::Remaining(ms)) => Some(ms),
         _ => None,
@@ -342,7 +342,7 @@ fn activate(
         kind,
     };
 
-    next.lease = Some(lease);
+    next.lease = Some(Arc::new(lease));
     let vector = next.vector().leased();
     next.transition(vector, now);
     emit_lease_event(view, &next, fact, now);
@@ -410,7 +410,7 @@ pub(crate) fn end_attempt(
     category: Option<&str>,
     now: TimestampMs,
 ) {
-    if let Some(attempt) = next.attempt.as_mut().filter(|attempt| !attempt.lifecycle.is_terminal()) {
+    if let Some(attempt) = next.attempt_mut().filter(|attempt| !attempt.lifecycle.is_terminal()) {
         attempt.end(lifecycle, now);
         attempt.failure_reason = reason.map(str::to_owned);
         attempt.failure_category = category.map(str::to_owned);
@@ -457,7 +457,7 @@ pub(crate) fn suspend(
 
 /// Releases the lease, and pauses the attempt and its timeout. `released` is the reason in the lease's event.
 fn pause(view: &mut View<'_>, next: &mut Execution, suspension_id: &str, released: &str, now: TimestampMs) {
-    if let Some(attempt) = next.attempt.as_mut() {
+    if let Some(attempt) = next.attempt_mut() {
         attempt.lifecycle = AttemptLifecycle::Suspended;
         attempt.suspended_at = Some(now);
         attempt.suspension_id = Some(suspension_id.to_owned());

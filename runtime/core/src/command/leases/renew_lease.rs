@@ -55,10 +55,10 @@ impl ExecutionRule for RenewLease {
         )?;
 
         let mut next = (*held.execution).clone();
-        let mut lease = held.lease;
+        let mut lease = Arc::unwrap_or_clone(held.lease);
         lease.renew(context.now, self.lease_ttl_ms);
         let renewed = Renewed { expires_at: lease.expires_at, lease_epoch: lease.lease_epoch };
-        next.lease = Some(lease);
+        next.lease = Some(Arc::new(lease));
         next.last_mutation_at = context.now;
         leasing::emit_lease_event(view, &next, LeaseFact::Renewed, context.now);
         view.put_execution(Arc::new(next));

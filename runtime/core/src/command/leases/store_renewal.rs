@@ -42,7 +42,7 @@ impl ExecutionRule for StoreRenewal {
             return Ok(RenewalStored { expires_at: None });
         };
         let promised = context.promised_until.filter(|until| *until > context.now);
-        let lease = execution.lease.clone().filter(|lease| {
+        let lease = execution.lease.as_deref().cloned().filter(|lease| {
             execution.vector().ownership_state() == OwnershipState::Leased && lease.lease_epoch == self.lease_epoch
         });
         let (Some(mut lease), Some(promised)) = (lease, promised) else {
@@ -55,7 +55,7 @@ impl ExecutionRule for StoreRenewal {
         // `renew` counts from a start time, so pass the start that gives exactly the promised expiry.
         lease.renew(promised.minus(lease.ttl_ms), lease.ttl_ms);
         let mut next = (*execution).clone();
-        next.lease = Some(lease);
+        next.lease = Some(Arc::new(lease));
         next.last_mutation_at = context.now;
         leasing::emit_lease_event(view, &next, LeaseFact::Renewed, context.now);
         view.put_execution(Arc::new(next));

@@ -47,7 +47,8 @@ impl ExecutionRule for StopLease {
         // An order without an epoch applies to a lease that already existed at the time of the breach.
         let is_target =
             |lease: &Lease| stop.lease_epoch.map_or(lease.acquired_at <= stop.at, |epoch| epoch == lease.lease_epoch);
-        if found.vector().ownership_state() != OwnershipState::Leased || !found.lease.as_ref().is_some_and(is_target) {
+        if found.vector().ownership_state() != OwnershipState::Leased || !found.lease.as_deref().is_some_and(is_target)
+        {
             return Ok(());
         }
 

@@ -9,7 +9,6 @@ use crate::mailbox::{
     ADDRESS_TAG, MESSAGE_BYTES_MAX, MailboxAddress, MailboxPolicy, Message, OPEN_MESSAGES_MAX, OnFailure,
     patient_retries,
 };
-use crate::policy::ExecutionPolicy;
 use crate::record::Execution;
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -46,7 +45,7 @@ pub(in crate::command) fn enrol(
     let address = mailbox.address(&next.spec.namespace)?;
     let on_failure = mailbox.on_failure.unwrap_or_default();
     let spec = Arc::make_mut(&mut next.spec);
-    let policy = spec.policy.get_or_insert_with(ExecutionPolicy::default);
+    let policy = spec.policy.get_or_insert_default();
     if on_failure == OnFailure::Pause {
         // A permanent failure would pause the mailbox, so retry for about a day by default.
         policy.retry_policy.get_or_insert_with(patient_retries);

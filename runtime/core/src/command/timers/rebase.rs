@@ -41,7 +41,7 @@ impl ExecutionRule for Rebase {
 
         let shift = |at: &mut TimestampMs| at.0 = at.0.saturating_add(self.by_ms);
         let mut next = (*execution).clone();
-        if let Some(lease) = &mut next.lease {
+        if let Some(lease) = next.lease.as_mut().map(Arc::make_mut) {
             shift(&mut lease.acquired_at);
             shift(&mut lease.last_renewed_at);
             lease.renew(lease.last_renewed_at, lease.ttl_ms);

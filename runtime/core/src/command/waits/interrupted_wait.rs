@@ -88,7 +88,7 @@ pub(crate) fn apply_resume_delay(
 fn resume_delay_end(view: &mut View<'_>, execution: &Execution) -> Result<Option<TimestampMs>, EngineError> {
     // These checks come first, so that an ordinary claim loads nothing.
     let was_interrupted =
-        execution.vector().is_reclaimable() || execution.attempt.as_ref().is_some_and(Attempt::was_cut_off);
+        execution.vector().is_reclaimable() || execution.attempt.as_deref().is_some_and(Attempt::was_cut_off);
     let is_retry = matches!(execution.pending, Some(Pending::Retry { .. }));
     let may_have_left_wait = execution.waits.is_some() && (was_interrupted || is_retry);
     if !may_have_left_wait {

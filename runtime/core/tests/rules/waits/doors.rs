@@ -259,7 +259,7 @@ fn the_same_attempt_goes_on_under_the_next_epoch() {
     assert_eq!(claimed.lease_epoch, LeaseEpoch(before.lease_epoch.0 + 1));
     assert_eq!(claimed.kind, leasehold_core::handle::HandleKind::Resumed);
     assert_eq!(w.told(), ["acquired: claim_resumed"]);
-    let attempt = w.execution(id).attempt.clone().unwrap();
+    let attempt = w.execution(id).attempt.as_deref().cloned().unwrap();
     assert_eq!((attempt.resumed_at, attempt.suspended_at, attempt.suspension_id), (Some(w.now), None, None));
     assert!(w.run(claim).is_err());
     let old_fence = FenceTriple {

@@ -183,7 +183,7 @@ impl World {
 
     /// Arguments that suspend until any signal comes to `a`.
     pub fn suspend_args(&mut self, id: ExecutionId) -> Suspend {
-        let lease = self.execution(id).lease.as_ref().map(leasehold_core::record::Lease::fence);
+        let lease = self.execution(id).lease.as_deref().map(leasehold_core::record::Lease::fence);
         Suspend {
             execution_id: id,
             fence: lease.map_or(FenceTriple::NONE, FenceTriple::from),

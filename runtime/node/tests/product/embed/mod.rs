@@ -102,3 +102,28 @@ async fn a_backup_of_another_store_is_refused_with_the_remedy() {
     let node = Node::builder().memory().open().await.unwrap();
     assert!(node.snapshot().await.unwrap_err().to_string().contains("pg_dump"));
 }
+
+/// The handlers end together, so their results reach the engine in batches.
+#[tokio::test]
+async fn a_result_that_cannot_be_stored_fails_alone() {
+    const COUNT: usize = 40;
+    let node = Node::builder().memory().open().await.unwrap();
+    let client = node.client();
+    let submitted = client.submit_many((0..COUNT).map(|number| client.submit_json("fill", &number))).await;
+
+    let all_run = std::sync::Arc::new(tokio::sync::Barrier::new(COUNT));
+    let fill = move |Payload(number): Payload<usize>| {
+        let all_run = all_run.clone();
+        async move {
+            all_run.wait().await;
+            vec![b'x'; if number == 7 { leasehold_core::command::PAYLOAD_BYTES_MAX + 1 } else { number + 1 }]
+        }
+    };
+    node.worker("worker").slots(COUNT as u32).on("fill", fill).start().await.unwrap();
+
+    for (number, submitted) in submitted.into_iter().enumerate() {
+        let outcome = client.wait(submitted.unwrap().execution_id, PATIENCE).await.unwrap();
+        let expected = if number == 7 { ("failed", None) } else { ("completed", Some(number + 1)) };
+        assert_eq!((outcome.public_state.as_str(), outcome.result.map(|result| result.len())), expected);
+    }
+}

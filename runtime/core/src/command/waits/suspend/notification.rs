@@ -123,7 +123,7 @@ fn keep_lease(
 
     // Only a resumed task tells its worker about the suspension. So mark the attempt as resumed, which its next task
     // then is, even if this one is given back.
-    if let Some(attempt) = &mut next.attempt {
+    if let Some(attempt) = next.attempt_mut() {
         attempt.resumed_at.get_or_insert(now);
     }
     if next != *execution {
