@@ -75,7 +75,7 @@ pub(crate) struct Moment {
 impl Moment {
     /// Counts the steps so far.
     pub(crate) fn steps(&self) -> StepCount {
-        self.steps.as_ref().map(|steps| steps.count).unwrap_or_default()
+        self.steps.as_ref().map_or_default(|steps| steps.count)
     }
 
     /// Returns the sum of the steps since partition time showed `stamp`.

@@ -61,7 +61,7 @@ impl Tree {
 
     /// Records a failure.
     pub fn fail(&self, role: Role, partition: Option<Partition>, cause: &str) {
-        let mut text = partition.map(|partition| format!("{partition}: ")).unwrap_or_default();
+        let mut text = partition.map_or_default(|partition| format!("{partition}: "));
         text.extend(cause.chars().take(CAUSE_CHARS));
 
         let mut failures = self.rows[role as usize].failures.lock();
@@ -99,7 +99,7 @@ impl Tree {
 
     pub(super) fn panic_if_planted(&self, role: Role) {
         let planted = &self.rows[role as usize].planted;
-        let taken = planted.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |count| count.checked_sub(1));
+        let taken = planted.try_update(Ordering::Relaxed, Ordering::Relaxed, |count| count.checked_sub(1));
         assert!(taken.is_err(), "a planted panic");
     }
 }

@@ -453,7 +453,7 @@ impl Scans for MemoryBackend {
 impl Inbox for MemoryBackend {
     async fn inbox(&self, after: Option<i64>, limit: usize) -> StoreResult<Vec<InboxEntry>> {
         let entries = |inbox: &InboxRows| inbox.page(after, page(limit));
-        self.read(|data| Ok(data.inbox.as_ref().map(entries).unwrap_or_default())).await
+        self.read(|data| Ok(data.inbox.as_ref().map_or_default(entries))).await
     }
 
     async fn inbox_of(&self, execution: ExecutionId) -> StoreResult<Option<InboxEntry>> {

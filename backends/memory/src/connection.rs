@@ -150,7 +150,7 @@ impl Wire {
         let serve = async {
             let size_reply = arrived.await.ok()?;
             let answer = visit.await;
-            _ = size_reply.send(answer.as_ref().map(measure).unwrap_or_default());
+            _ = size_reply.send(answer.as_ref().map_or_default(measure));
             Some(answer)
         };
 

@@ -125,7 +125,7 @@ impl MemoryStore {
 
     /// Returns the parts that were applied since the last call, in order.
     pub fn take_commits(&self) -> Vec<Part> {
-        self.with(|data| data.history.as_mut().map(std::mem::take).unwrap_or_default())
+        self.with(|data| data.history.as_mut().map_or_default(std::mem::take))
     }
 
     /// Gives the store an inbox, into which applications can insert, as on the SQL stores.
@@ -232,7 +232,7 @@ impl MemoryStore {
     pub fn keys(&self, partition: Partition) -> (Vec<RecordKey>, Vec<BlobKey>) {
         let keys =
             |found: &PartitionData| (found.records.keys().cloned().collect(), found.blobs.keys().copied().collect());
-        self.with(|data| data.partitions.get(&partition).map(keys).unwrap_or_default())
+        self.with(|data| data.partitions.get(&partition).map_or_default(keys))
     }
 
     /// Returns the epoch under which a partition accepts commits.

@@ -65,7 +65,7 @@ impl Measured for Blob {
 
 impl<T: Measured> Measured for Option<T> {
     fn size(&self) -> Size {
-        self.as_ref().map(T::size).unwrap_or_default()
+        self.as_ref().map_or_default(T::size)
     }
 }
 

@@ -183,7 +183,7 @@ pub(crate) fn text_of(error: &sqlx::Error) -> String {
     let Some(answer) = error.as_database_error().and_then(|error| error.try_downcast_ref::<PgDatabaseError>()) else {
         return error.to_string();
     };
-    let detail = answer.detail().map(|detail| format!(" ({detail})")).unwrap_or_default();
+    let detail = answer.detail().map_or_default(|detail| format!(" ({detail})"));
     format!("{}{detail} [{}]", answer.message(), answer.code())
 }
 

@@ -185,7 +185,7 @@ impl RedisBackend {
 
     /// Returns the time of [`RedisOptions::clock`] as an argument, or an empty string to use the server's clock.
     fn given_time(&self) -> String {
-        self.options.clock.as_ref().map(|clock| clock.now().0.to_string()).unwrap_or_default()
+        self.options.clock.as_ref().map_or_default(|clock| clock.now().0.to_string())
     }
 }
 

@@ -185,7 +185,7 @@ pub(crate) fn node_rows(value: Value) -> StoreResult<Vec<NodeRow>> {
 
 /// Decodes a node's id and its entry, which is the lease's expiry, a space, and 1 if the node is dead or else 0.
 pub(crate) fn node_row(pair: &[Vec<u8>]) -> StoreResult<NodeRow> {
-    let text = |at: usize| String::from_utf8_lossy(pair.get(at).map(Vec::as_slice).unwrap_or_default()).into_owned();
+    let text = |at: usize| String::from_utf8_lossy(pair.get(at).map_or_default(Vec::as_slice)).into_owned();
     let name = text(0);
     let entry = text(1);
     let origin = Origin::new("nodes", &name);
@@ -275,8 +275,8 @@ pub(crate) async fn take_free(
         // The arguments are the owner and epoch that were seen, or empty for none, and then the new owner, epoch and
         // nonce, which is the random number that the owner's commits must repeat.
         let mut call = Function::Take.call(&[&store.keys.of(seen.partition, Kind::Head)]);
-        call.arg(seen.owner.map(|owner| owner.to_string()).unwrap_or_default());
-        call.arg(seen.epoch.map(|epoch| epoch.to_string()).unwrap_or_default());
+        call.arg(seen.owner.map_or_default(|owner| owner.to_string()));
+        call.arg(seen.epoch.map_or_default(|epoch| epoch.to_string()));
         call.arg(node.to_string()).arg(epoch).arg(nonce);
         calls.push(Call::new(&tag_of(seen.partition), vec![call]));
         epochs.push(epoch);

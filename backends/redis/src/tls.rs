@@ -50,7 +50,7 @@ impl Certificates {
         let found = rustls_native_certs::load_native_certs();
         roots.add_parsable_certificates(found.certs);
         if roots.is_empty() {
-            let cause = found.errors.first().map(|error| format!(" ({error})")).unwrap_or_default();
+            let cause = found.errors.first().map_or_default(|error| format!(" ({error})"));
             return Err(Obstacle::new(
                 format!("This system has no certificate authorities to verify the store with{cause}"),
                 "Install the package ca-certificates, or set cacert to use a private CA",

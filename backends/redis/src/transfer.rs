@@ -35,7 +35,7 @@ impl Transfer for RedisBackend {
         let mut call = Function::SwapMark.call(&[&self.keys.meta()]);
         // An empty argument stands for no mark.
         for mark in [expected, new] {
-            call.arg(mark.map(Mark::to_string).unwrap_or_default());
+            call.arg(mark.map_or_default(Mark::to_string));
         }
         let swapped = nodes::system(self, self.wait(), call).await?;
 

@@ -164,5 +164,5 @@ impl Bind for &[u8] {
 
 /// Returns the bytes of a cursor's id. On a first page they are empty, which sorts before every UUID.
 pub(crate) fn id_cursor(after: Option<&Uuid>) -> &[u8] {
-    after.map(|id| id.as_bytes().as_slice()).unwrap_or_default()
+    after.map_or_default(|id| id.as_bytes().as_slice())
 }

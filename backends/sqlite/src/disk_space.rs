@@ -60,7 +60,7 @@ fn describe(lack: ErrorKind, free_bytes: Option<u64>) -> Option<String> {
         ErrorKind::FileTooLarge => ("the SQLite write-ahead log has reached the file size limit", "raise `ulimit -f`"),
         _ => return None,
     };
-    let free = free_bytes.map(|free| format!(" ({} MiB free)", free >> 20)).unwrap_or_default();
+    let free = free_bytes.map_or_default(|free| format!(" ({} MiB free)", free >> 20));
     Some(format!("{cause}{free}; {remedy}, and work resumes automatically"))
 }
 

@@ -75,7 +75,7 @@ fn number(bytes: &[u8], at: usize) -> u32 {
 /// Continues the log's checksum. The lowest bit of the header's first number gives the byte order.
 fn checksum(header: &[u8], [mut first, mut second]: [u32; 2], bytes: &[u8]) -> [u32; 2] {
     let is_big_endian = header[3] & 1 == 1;
-    for pair in bytes.chunks_exact(8) {
+    for pair in bytes.as_chunks::<8>().0 {
         let word = |at| if is_big_endian { number(pair, at) } else { number(pair, at).swap_bytes() };
         first = first.wrapping_add(word(0)).wrapping_add(second);
         second = second.wrapping_add(word(4)).wrapping_add(first);

@@ -24,18 +24,14 @@ pub async fn sign_up_with_diesel(
 ) -> anyhow::Result<()> {
     use diesel::sql_query;
     use diesel::sql_types::{Binary, Text};
-    use diesel_async::scoped_futures::ScopedFutureExt;
     use diesel_async::{AsyncConnection, RunQueryDsl};
 
     let insert = client.submit_task(WELCOME, &name).into_insert().await?;
 
-    let saved = connection.transaction(|transaction| {
-        async move {
-            sql_query(INSERT_USER).bind::<Text, _>(name).execute(transaction).await?;
-            sql_query(insert.postgres()).bind::<Binary, _>(insert.parameter()).execute(transaction).await?;
-            anyhow::Ok(())
-        }
-        .scope_boxed()
+    let saved = connection.transaction(async |transaction| {
+        sql_query(INSERT_USER).bind::<Text, _>(name).execute(transaction).await?;
+        sql_query(insert.postgres()).bind::<Binary, _>(insert.parameter()).execute(transaction).await?;
+        anyhow::Ok(())
     });
     saved.await
 }
@@ -50,9 +46,9 @@ pub async fn sign_up_with_sea_orm(
     let insert = client.submit_task(WELCOME, &name).into_insert().await?;
 
     let transaction = database.begin().await?;
-    transaction.execute(Statement::from_sql_and_values(DbBackend::Postgres, INSERT_USER, [name.into()])).await?;
+    transaction.execute_raw(Statement::from_sql_and_values(DbBackend::Postgres, INSERT_USER, [name.into()])).await?;
     let submit = Statement::from_sql_and_values(DbBackend::Postgres, insert.postgres(), [insert.parameter().into()]);
-    transaction.execute(submit).await?;
+    transaction.execute_raw(submit).await?;
     Ok(transaction.commit().await?)
 }
 

@@ -265,7 +265,7 @@ fn show_issued(issued: &ApiKeyIssued, as_json: bool) {
     }
 
     let place = key.namespace.as_ref().map_or_else(|| "all namespaces".to_owned(), |name| format!("namespace {name}"));
-    let end = key.expires_at.map(|at| format!(", until {at}")).unwrap_or_default();
+    let end = key.expires_at.map_or_default(|at| format!(", until {at}"));
     note(format!("{} has {} in {place}{end}", key.name, key.scopes));
     note("save the secret now; it is not shown again".to_owned());
 

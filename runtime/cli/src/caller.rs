@@ -38,9 +38,9 @@ impl WhoamiArgs {
             ("shared lanes", caller.lanes.join(", ")),
             ("limits", caller.limits.join(", ")),
             ("groups", caller.groups.unwrap_or_default().join(", ")),
-            ("max priority", caller.max_priority.map(|most| most.to_string()).unwrap_or_default()),
-            ("max retention", caller.max_retention_ms.map(|most| format!("{most} ms")).unwrap_or_default()),
-            ("expires", caller.expires_at.map(|at| at.to_string()).unwrap_or_default()),
+            ("max priority", caller.max_priority.map_or_default(|most| most.to_string())),
+            ("max retention", caller.max_retention_ms.map_or_default(|most| format!("{most} ms"))),
+            ("expires", caller.expires_at.map_or_default(|at| at.to_string())),
             ("read-only", if caller.read_only { "the server rejects all changes" } else { "" }.to_owned()),
         ];
 

@@ -125,7 +125,7 @@ impl Form {
             Self::Number | Self::Milliseconds => argument.value_name("N").allow_negative_numbers(true),
             Self::Limit => {
                 // Cut off the last sentence of the help. It explains the API's 0, which the CLI does not accept.
-                let help = argument.get_help().map(ToString::to_string).unwrap_or_default();
+                let help = argument.get_help().map_or_default(ToString::to_string);
                 argument.value_name("N|unlimited").help(help.split(". 0 ").next().unwrap_or_default().to_owned())
             }
             Self::Json => argument.value_name("JSON"),

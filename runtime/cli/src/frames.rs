@@ -151,7 +151,7 @@ impl View {
     fn final_text(&mut self) -> Vec<u8> {
         let text = self.transcript.as_ref().map(Transcript::bytes).filter(|text| text.len() != self.live_bytes);
         let heading = if self.is_live { "--- the final text ---\n" } else { "" };
-        text.map(|text| self.escaped([heading.as_bytes(), &text].concat())).unwrap_or_default()
+        text.map_or_default(|text| self.escaped([heading.as_bytes(), &text].concat()))
     }
 
     fn escaped(&mut self, bytes: Vec<u8>) -> Vec<u8> {
@@ -163,7 +163,7 @@ impl View {
 
     /// Returns the incomplete character that `screen` still holds, escaped.
     fn rest(&mut self) -> Vec<u8> {
-        self.screen.as_mut().map(Screen::rest).unwrap_or_default().into_bytes()
+        self.screen.as_mut().map_or_default(Screen::rest).into_bytes()
     }
 }
 

@@ -173,7 +173,7 @@ impl Facts {
         let reason = status.reason.as_deref().filter(|reason| *reason != info.blocking_detail);
         self.add("reason", reason.map_or("", readable));
         self.add("due", &time::utc(status.delay_until));
-        self.add("progress", &status.progress.as_ref().map(progress).unwrap_or_default());
+        self.add("progress", &status.progress.as_ref().map_or_default(progress));
     }
 
     fn add_submission(&mut self, status: &ExecutionStatus, snapshot: &ExecutionSnapshot, limits: &[AttachedLimit]) {
@@ -192,7 +192,7 @@ impl Facts {
 
     /// Adds the options that the execution was submitted with, and the retries and replays that it has used.
     fn add_terms(&mut self, terms: &ExecutionTerms) -> Result<(), CliError> {
-        self.add("parent", &terms.parent_id.map(|id| id.plain()).unwrap_or_default());
+        self.add("parent", &terms.parent_id.map_or_default(|id| id.plain()));
         self.add("idempotency key", terms.idempotency_key.as_deref().unwrap_or_default());
         self.add("deadline", &time::utc(terms.deadline_at.map(|at| at.0)));
 
@@ -229,8 +229,8 @@ impl Facts {
 }
 
 fn progress(progress: &ProgressView) -> String {
-    let percent = progress.percent.map(|percent| format!("{percent}% ")).unwrap_or_default();
-    let message = progress.message.as_ref().map(|message| format!("{message} ")).unwrap_or_default();
+    let percent = progress.percent.map_or_default(|percent| format!("{percent}% "));
+    let message = progress.message.as_ref().map_or_default(|message| format!("{message} "));
     format!("{percent}{message}(at {})", time::utc(progress.updated_at))
 }
 

@@ -32,7 +32,7 @@ impl RescheduleArgs {
         let request = RescheduleExecutionRequest { delay_until, ..RescheduleExecutionRequest::default() };
         let done = server.ask(server.routes().reschedule_execution(&id, &request)).await;
         let done = crate::search::naming_state(&server, id, done, self.connection.json).await?;
-        let due = done.due_at.map(|at| at.to_string()).unwrap_or_default();
+        let due = done.due_at.map_or_default(|at| at.to_string());
         output::outcome(
             &json!(done),
             &[&done.execution.execution_id.plain(), &done.public_state, &due],

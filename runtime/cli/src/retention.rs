@@ -25,7 +25,7 @@ pub(crate) async fn confirm(connection: &Connection, fields: &Value) -> Result<(
     };
     let Some(loss) = loss else { return Ok(()) };
 
-    let age = rule.max_age_ms.map(|ms| format!("The rule keeps data for {}. ", in_words(ms))).unwrap_or_default();
+    let age = rule.max_age_ms.map_or_default(|ms| format!("The rule keeps data for {}. ", in_words(ms)));
     let refusal = format!("nothing was changed. {age}{loss} Pass --yes to set the rule");
     connection.confirm(&format!("{age}{loss} Set the rule?"), refusal)
 }

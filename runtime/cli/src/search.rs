@@ -78,7 +78,7 @@ pub(crate) fn rows(items: &[FoundExecution]) -> Table {
     for item in items {
         let (at, attempts) = (item.ended_at.unwrap_or(item.created_at).to_string(), item.attempts.to_string());
         let error = output::shortened(item.error.as_deref().unwrap_or_default(), 80);
-        let due = item.due_at.map(|at| format!(" until {at}")).unwrap_or_default();
+        let due = item.due_at.map_or_default(|at| format!(" until {at}"));
         let state = item.waiting.clone().unwrap_or_else(|| format!("{}{due}", item.state));
         let took = item.ended_at.zip(item.started_at).map(|(end, start)| render::span(end.0.since(start.0)));
         table.row([

@@ -11,7 +11,7 @@ pub(crate) const WAITING: &str = "Waiting";
 pub(crate) fn utc(at: impl Into<Option<TimestampMs>>) -> String {
     match at.into() {
         Some(NEVER) => WAITING.to_owned(),
-        at => at.map(|at| leasehold_input::rfc3339(at).replace('T', " ")).unwrap_or_default(),
+        at => at.map_or_default(|at| leasehold_input::rfc3339(at).replace('T', " ")),
     }
 }
 

@@ -49,7 +49,7 @@ pub(crate) async fn errors(server: Server, fields: Value, as_json: bool) -> Resu
         // Merge the five-minute counts into at most `TREND_CHARS` bars, starting from the newest.
         let steps = group.trend.rchunks(group.trend.len().div_ceil(TREND_CHARS).max(1)).rev();
         let lanes: Vec<_> = group.lanes.iter().map(|lane| lane.lane_id.as_str()).collect();
-        let category = group.category.as_ref().map(|category| format!("[{category}] ")).unwrap_or_default();
+        let category = group.category.as_ref().map_or_default(|category| format!("[{category}] "));
         table.row([
             u32::to_string(&number).as_str(),
             &group.failed.to_string(),

@@ -57,7 +57,7 @@ impl WorkersArgs {
 }
 
 fn cells(worker: &WorkerEntry) -> [String; 6] {
-    let slots = worker.slots.map(|slots| format!("/{slots}")).unwrap_or_default();
+    let slots = worker.slots.map_or_default(|slots| format!("/{slots}"));
     [
         worker.worker_instance_id.to_string(),
         format!("{}{slots}{}", worker.busy, if worker.resting { " resting" } else { "" }),

@@ -60,7 +60,7 @@ impl Call {
             return Self { invalid: Some("arguments: must be a JSON object".to_owned()), ..Self::new(row, &[]) };
         };
         let texts: Vec<_> =
-            row.path_parameters().map(|name| fields.remove(name).as_ref().map(text).unwrap_or_default()).collect();
+            row.path_parameters().map(|name| fields.remove(name).as_ref().map_or_default(text)).collect();
         let call = Self::new(row, &texts.iter().map(|text| text as _).collect::<Vec<_>>());
         let call = call.waiting(Duration::from_millis(fields.get("block_ms").and_then(Value::as_u64).unwrap_or(0)));
 

@@ -83,7 +83,7 @@ impl TaskTerms {
         Self {
             max_reclaim_count: execution.reclaim_cap(None),
             max_retries: retries.map_or(0, |retries| retries.max_retries),
-            retryable_categories: retries.map(|retries| retries.retryable_categories.clone()).unwrap_or_default(),
+            retryable_categories: retries.map_or_default(|retries| retries.retryable_categories.clone()),
             quota_policy_id: execution.quota_policy_id(),
             budget_ids: execution.budget_ids().to_vec(),
             attempt_timeout_at: execution.attempt_timeout_at(),

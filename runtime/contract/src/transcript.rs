@@ -103,7 +103,7 @@ impl Transcript {
     pub fn text(&self) -> String {
         let mut text = String::new();
         for Part { bytes, .. } in &self.parts {
-            let last = bytes.utf8_chunks().last().map(|chunk| chunk.invalid()).unwrap_or_default();
+            let last = bytes.utf8_chunks().last().map_or_default(|chunk| chunk.invalid());
             let is_unfinished = str::from_utf8(last).is_err_and(|error| error.error_len().is_none());
             let end = bytes.len() - if is_unfinished { last.len() } else { 0 };
             text.push_str(&String::from_utf8_lossy(&bytes[..end]));

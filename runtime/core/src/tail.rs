@@ -30,7 +30,7 @@ impl<T: Clone + Default + PartialEq> Tail<T> {
 
     /// Changes the value.
     pub fn change(&mut self, change: impl FnOnce(&mut T)) {
-        let mut value = self.0.take().map(Arc::unwrap_or_clone).unwrap_or_default();
+        let mut value = self.0.take().map_or_default(Arc::unwrap_or_clone);
         change(&mut value);
         *self = Self::new(value);
     }

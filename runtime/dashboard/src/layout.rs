@@ -9,10 +9,10 @@ use crate::parts::refusal::sentence;
 use crate::reply::{Page, Section};
 use crate::{assets, switch, usage};
 use axum::http::StatusCode;
-use axum::response::{Html, IntoResponse, Response};
+use axum::response::{IntoResponse, Response};
 use leasehold_access::{CallerKind, Scope};
 use leasehold_contract::{ClusterDescription, EngineResult, ListErrors, NodeDescription, NodeState};
-use maud::{DOCTYPE, Markup, Render, html};
+use maud::{DOCTYPE, Html, html};
 
 /// The parts of a request that are known before the caller is identified.
 pub(crate) struct Visit {
@@ -49,16 +49,10 @@ const SECTIONS: [Entry; 14] = [
 ];
 
 /// The symbols of all icons and marks. They are our own markup, and the only text that is not escaped.
-struct Symbols;
-
-impl Render for Symbols {
-    fn render_to(&self, buffer: &mut String) {
-        buffer.push_str(include_str!("../assets/icons.svg"));
-    }
-}
+const SYMBOLS: Html = Html::from_already_escaped_const(include_str!("../assets/icons.svg"));
 
 /// Wraps a body in the HTML document, with the style sheet, the script and the icons.
-fn document(visit: &Visit, status: StatusCode, title: &str, body: Markup) -> Response {
+fn document(visit: &Visit, status: StatusCode, title: &str, body: Html) -> Response {
     let file = |name| visit.links.bare(&assets::path(name));
     let document = html! {
         (DOCTYPE)
@@ -73,13 +67,13 @@ fn document(visit: &Visit, status: StatusCode, title: &str, body: Markup) -> Res
                 link rel="stylesheet" href=(file("app.css"));
                 script defer src=(file("app.js")) {}
             }
-            body { (Symbols) (body) }
+            body { (SYMBOLS) (body) }
         }
     };
-    (status, Html(document.into_string())).into_response()
+    (status, axum::response::Html(document.into_string())).into_response()
 }
 
-fn brand(to: &Link) -> Markup {
+fn brand(to: &Link) -> Html {
     html! {
         a.brand href=(to) aria-label="Leasehold" {
             svg viewBox="0 0 24 24" aria-hidden="true" {
@@ -92,7 +86,7 @@ fn brand(to: &Link) -> Markup {
 }
 
 /// Renders a page without the frame, for a visitor who is not logged in.
-pub(crate) fn alone(visit: &Visit, status: StatusCode, title: &str, body: Markup) -> Response {
+pub(crate) fn alone(visit: &Visit, status: StatusCode, title: &str, body: Html) -> Response {
     document(visit, status, title, html! { main #page .alone { (brand(&visit.links.overview())) (body) } })
 }
 
@@ -116,7 +110,7 @@ fn heading(status: StatusCode) -> &'static str {
 }
 
 /// Renders the card of an error page, with a button that leads back.
-fn explained(status: StatusCode, text: &str, back: &Link) -> Markup {
+fn explained(status: StatusCode, text: &str, back: &Link) -> Html {
     html! {
         div #trouble .card.question {
             div {
@@ -167,7 +161,7 @@ async fn failing(cx: &Cx) -> EngineResult<u64> {
 }
 
 /// Renders a count beside its section. A count that could not be read is a dash, because no badge means zero.
-fn badge(tone: Tone, count: &EngineResult<u64>) -> Markup {
+fn badge(tone: Tone, count: &EngineResult<u64>) -> Html {
     html! {
         @match count {
             Ok(0) => {},
@@ -178,7 +172,7 @@ fn badge(tone: Tone, count: &EngineResult<u64>) -> Markup {
 }
 
 /// Renders the sections and the state of the nodes.
-async fn side(cx: &Cx, current: Option<Section>) -> Markup {
+async fn side(cx: &Cx, current: Option<Section>) -> Html {
     // Read the counts for the badges, the nodes, and the sections to hide because their feature is not in use.
     let mut approvals = Ok(0);
     let mut errors = Ok(0);
@@ -241,7 +235,7 @@ fn count_missing(nodes: &[NodeDescription]) -> u64 {
 }
 
 /// Renders the foot of the side bar: the number of serving or missing nodes, the store and the version.
-fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
+fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Html {
     let is_serving = |node: &&NodeDescription| matches!(node.state, NodeState::Serving | NodeState::Forwarding);
     let serving = cluster.items.iter().filter(is_serving).count() as u64;
     let missing = count_missing(&cluster.items);
@@ -262,7 +256,7 @@ fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
 }
 
 /// Renders the top bar: the breadcrumb, the search field, the clock, the theme switch and the account.
-fn top(visit: &Visit, cx: &Cx, page: &Page) -> Markup {
+fn top(visit: &Visit, cx: &Cx, page: &Page) -> Html {
     // The breadcrumb starts with the section, unless this is the section's own page.
     let section = SECTIONS.iter().find(|entry| Some(entry.section) == page.section && entry.name != page.title);
     let prefer = |name, value| visit.links.bare("/prefer").with(name, value).back_to(&cx.here);
@@ -297,7 +291,7 @@ fn top(visit: &Visit, cx: &Cx, page: &Page) -> Markup {
     }
 }
 
-fn account(cx: &Cx) -> Markup {
+fn account(cx: &Cx) -> Html {
     let caller = &cx.caller;
     let scopes = caller.scopes().iter().map(|scope| scope.name()).collect::<Vec<_>>().join(", ");
     html! {
@@ -319,7 +313,7 @@ fn account(cx: &Cx) -> Markup {
 }
 
 /// Renders the dialog that lists the keyboard shortcuts.
-fn keys() -> Markup {
+fn keys() -> Html {
     const KEYS: [(&str, &str); 7] = [
         ("/", "Find"),
         ("f", "Filter the list"),

@@ -2,7 +2,7 @@
 
 use leasehold_contract::SearchExecutions;
 use leasehold_core::ids::{BulkId, ExecutionId, FlowId, Namespace};
-use maud::Render;
+use maud::{Output, ToHtml};
 use std::collections::BTreeSet;
 use std::fmt::{self, Display, Write};
 
@@ -88,9 +88,9 @@ impl Display for Link {
     }
 }
 
-impl Render for Link {
-    fn render_to(&self, buffer: &mut String) {
-        self.to_string().render_to(buffer);
+impl ToHtml for Link {
+    fn append_html_to(&self, output: &mut Output) {
+        output.push(maud::display(self));
     }
 }
 

@@ -2,7 +2,7 @@
 
 pub(crate) use crate::context::{Cx, SHARED_MS};
 pub(crate) use crate::links::Link;
-pub(crate) use crate::parts::card::{card, empty, more, table, title};
+pub(crate) use crate::parts::card::{card, empty, is_blank, more, table, title};
 pub(crate) use crate::parts::chart::{bars, gauge, spark};
 pub(crate) use crate::parts::confirm::Confirm;
 pub(crate) use crate::parts::controls::{
@@ -17,4 +17,4 @@ pub(crate) use crate::reply::{Answer, Page, Reply, Section};
 pub(crate) use crate::route::Route;
 pub(crate) use leasehold_access::{Denial, Scope};
 pub(crate) use leasehold_contract::{EngineError, EngineResult};
-pub(crate) use maud::{Markup, html};
+pub(crate) use maud::{Html, html};

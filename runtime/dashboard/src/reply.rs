@@ -6,7 +6,7 @@ use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use leasehold_contract::EngineResult;
-use maud::Markup;
+use maud::Html;
 
 /// The outcome of a handler. An error becomes a page, or a note in the open dialog.
 pub(crate) type Answer = EngineResult<Reply>;
@@ -63,14 +63,14 @@ pub(crate) struct Page {
     pub section: Option<Section>,
     pub title: String,
     pub crumbs: Vec<(String, Link)>,
-    pub body: Markup,
+    pub body: Html,
     pub poll_ms: Option<u32>,
     pub status: StatusCode,
 }
 
 impl Page {
     /// `title` is used for the browser tab and the breadcrumb. The body must contain its own `h1`.
-    pub fn new(section: impl Into<Option<Section>>, title: impl Into<String>, body: Markup) -> Self {
+    pub fn new(section: impl Into<Option<Section>>, title: impl Into<String>, body: Html) -> Self {
         let section = section.into();
         let title = title.into();
         Self { section, title, crumbs: Vec::new(), body, poll_ms: None, status: StatusCode::OK }

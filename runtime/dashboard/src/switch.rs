@@ -36,7 +36,7 @@ async fn known(cx: &Cx) -> EngineResult<BTreeSet<String>> {
 }
 
 /// Renders the switch, whose links lead to the list at `path`.
-pub(crate) async fn show(cx: &Cx, path: &str) -> Markup {
+pub(crate) async fn show(cx: &Cx, path: &str) -> Html {
     let chosen = cx.namespace.as_ref().map(ToString::to_string);
     let Choices { granted, has_all } = &cx.choices;
     let known = if *has_all { cx.cached("namespaces", SHARED_MS, known(cx)).await } else { Ok(Arc::default()) };

@@ -113,7 +113,7 @@ impl Suspects {
     /// Waits until the other suspects have been requeued.
     pub async fn alone(&self) {
         // The sender lives as long as this call, so the wait cannot fail.
-        self.0.subscribe().wait_for(|held| held.aside.is_empty()).await.map(drop).unwrap_or_default();
+        self.0.subscribe().wait_for(|held| held.aside.is_empty()).await.map_or_default(drop);
     }
 
     /// Forgets a suspect that has finished or has been requeued.

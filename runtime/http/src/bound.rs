@@ -112,7 +112,7 @@ impl Share {
             return Ok(());
         }
         let grown = |total: usize| total.checked_add(more).filter(|total| *total <= rank.ceiling(self.bound.max));
-        let before = self.bound.admitted.fetch_update(Relaxed, Relaxed, grown).map_err(|_| self.bound.refuse(rank))?;
+        let before = self.bound.admitted.try_update(Relaxed, Relaxed, grown).map_err(|_| self.bound.refuse(rank))?;
         self.bytes.store(bytes, Relaxed);
         if bytes > SMALL_BYTES_MAX {
             tracing::debug!(bytes, admitted_bytes = before + more, "a large body was admitted");

@@ -125,7 +125,7 @@ fn name_lifetimes(signature: &mut Signature, next: &mut dyn FnMut() -> Lifetime)
     for input in &mut signature.inputs {
         match input {
             FnArg::Receiver(receiver) => {
-                if let Some((_, lifetime)) = &mut receiver.reference {
+                if let syn::ReceiverKind::Reference(_, lifetime, _) = &mut receiver.kind {
                     *lifetime = Some(next());
                 }
             }

@@ -49,13 +49,13 @@ pub struct SystemEntropy {
 
 impl Default for SystemEntropy {
     fn default() -> Self {
-        Self { numbers: Mutex::new(StdRng::from_os_rng()), order: Mutex::new(ContextV7::new()) }
+        Self { numbers: Mutex::new(rand::make_rng()), order: Mutex::new(ContextV7::new()) }
     }
 }
 
 impl Entropy for SystemEntropy {
     fn next_u64(&self) -> u64 {
-        self.numbers.lock().random()
+        self.numbers.lock().next_u64()
     }
 
     fn ordered_uuid(&self, unix_ms: i64) -> Uuid {
@@ -87,7 +87,7 @@ impl SeededEntropy {
 
 impl Entropy for SeededEntropy {
     fn next_u64(&self) -> u64 {
-        self.0.lock().random()
+        self.0.lock().next_u64()
     }
 }
 

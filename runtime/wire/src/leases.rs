@@ -211,7 +211,7 @@ impl Request<RevokeLease> for RevokeLeaseRequest {
         path.push(args.execution_id.to_string());
         Ok(Self {
             expected_lease_id: args.expected_lease_id.as_ref().map(ToString::to_string),
-            worker_instance_id: args.worker_instance_id.as_ref().map(ToString::to_string).unwrap_or_default(),
+            worker_instance_id: args.worker_instance_id.as_ref().map_or_default(ToString::to_string),
             reason: Some(args.reason),
             execution_id: None,
         })

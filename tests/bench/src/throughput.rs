@@ -31,7 +31,7 @@ struct Round {
 
 impl Round {
     fn told(&self) -> String {
-        let of = |name, value: Option<f64>| value.map(|value| format!(", {name} {value:.0}/s")).unwrap_or_default();
+        let of = |name, value: Option<f64>| value.map_or_default(|value| format!(", {name} {value:.0}/s"));
         format!(
             "drain {:.0}/s, single {:.0}/s{}, submit {:.0}/s, bulk {:.0}/s, load {}",
             self.drain,

@@ -128,7 +128,7 @@ pub async fn only_a_deadline_to_come_is_armed_again(case: &mut Case) {
         case.engine.complete_execution(completion(&held)).await.unwrap();
         case.advance(wait);
         case.engine.replay_execution(replay(id)).await.unwrap();
-        let expected = Some(deadline).filter(|_| kept);
+        let expected = kept.then_some(deadline);
         assert_eq!(case.record(id).await.deadline_at, expected);
         assert_eq!(case.entry(id).await.due_at, expected);
     }

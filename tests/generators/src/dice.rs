@@ -1,7 +1,7 @@
 //! Repeatable random choices.
 
 use rand::rngs::StdRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 use std::cell::RefCell;
 use uuid::{Builder, Uuid};
 

@@ -45,7 +45,7 @@ impl Pooler {
         let user = User::for_postgres()?;
         let folder = place::folder("pgbouncer", false, None, user)?;
         let file = folder.join("pgbouncer.ini");
-        let mut command = user.map(User::become_words).unwrap_or_default();
+        let mut command = user.map_or_default(User::become_words);
         command.extend([programs.program("pgbouncer"), file.clone().into_os_string()]);
         let mut guard = Guard::new(Guarded { command, libraries: programs.libraries, ending: "KILL" }, folder)?;
         for _ in 0..ports::TRIES {

@@ -85,7 +85,7 @@ impl Postgres {
         let user = User::for_postgres()?;
         let folder = place::folder("postgres", config.durable, config.base.as_deref(), user)?;
         let data = folder.join("data");
-        let mut command = user.map(User::become_words).unwrap_or_default();
+        let mut command = user.map_or_default(User::become_words);
         command.extend([programs.program("postgres"), "-D".into(), data.clone().into_os_string()]);
         // An immediate shutdown: nobody reads the data any more, but what the server has
         // allocated outside its folder is to be given back.
@@ -132,7 +132,7 @@ impl Postgres {
 
     /// The superuser's URL to a database.
     pub fn url_of(&self, database: &str) -> String {
-        let password = self.password.as_ref().map(|password| format!(":{password}")).unwrap_or_default();
+        let password = self.password.as_ref().map_or_default(|password| format!(":{password}"));
         let tls = self.tls.as_ref().map(|tls| {
             format!(
                 "?sslmode=verify-full&sslrootcert={}&sslcert={}&sslkey={}",
@@ -272,7 +272,7 @@ impl Postgres {
     }
 
     fn program(&self, name: &str, user: Option<User>) -> Command {
-        let mut words = user.map(User::become_words).unwrap_or_default();
+        let mut words = user.map_or_default(User::become_words);
         words.push(self.programs.program(name));
         let mut command = Command::new(&words[0]);
         command.args(&words[1..]).current_dir("/").env("LC_ALL", "C");

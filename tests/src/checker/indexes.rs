@@ -115,7 +115,7 @@ fn current(contents: &Contents, found: &[Arc<Execution>], rule: Rule, report: &m
 }
 
 fn lapsing(contents: &Contents, global: &Global, expected: &Expected, report: &mut Report) {
-    let listed = global.lapsing.get(&contents.partition).map(Vec::as_slice).unwrap_or_default();
+    let listed = global.lapsing.get(&contents.partition).map_or_default(Vec::as_slice);
     let wanted: Vec<(TimestampMs, Uuid)> = expected.lapsing.iter().copied().collect();
     let found: Vec<(TimestampMs, Uuid)> =
         listed.iter().map(|lease| (lease.expires_at, lease.execution_id.uuid())).collect();

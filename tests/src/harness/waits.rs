@@ -228,7 +228,7 @@ impl Harness {
 
     /// Returns the stored records of an execution's open waitpoints.
     pub async fn open_waitpoints(&self, id: ExecutionId) -> Vec<Option<Record>> {
-        let open = self.find_waits(id).await.map(|waits| waits.open_waitpoints.clone()).unwrap_or_default();
+        let open = self.find_waits(id).await.map_or_default(|waits| waits.open_waitpoints.clone());
         let keys: Vec<RecordKey> = open.into_iter().map(|open| WaitKey::Waitpoint(id.uuid(), open).into()).collect();
         let mut records = Vec::with_capacity(keys.len());
         for keys in keys.chunks(256) {

@@ -85,7 +85,7 @@ fn render(root: &Path) -> Outcome<String> {
                     quoted(row.name),
                     row.summary.to_owned(),
                     format!("`{} {}`", row.method, row.path),
-                    row.cli.map(quoted).unwrap_or_default(),
+                    row.cli.map_or_default(quoted),
                     row.scopes_in_words(),
                     attributes(row),
                     codes.iter().map(|code| quoted(code)).collect::<Vec<_>>().join(" "),

@@ -22,7 +22,7 @@ pub fn check(workspace: &Workspace) -> Outcome {
     let built = artifacts(workspace, "--test sdk")?;
     let folder = tempfile::tempdir().during("a folder for the compiler's output")?;
 
-    let mut sdk = compiler(workspace, folder.path());
+    let mut sdk = compiler(workspace, &built, folder.path());
     sdk.args(["runtime/sdk/src/lib.rs", "--crate-name=leasehold_sdk"]);
     let selection = format!("--package {SDK} --all-features --edges normal --depth 1");
     for ((name, version), features) in packages(workspace, &selection)? {
@@ -36,14 +36,15 @@ pub fn check(workspace: &Workspace) -> Outcome {
     execute(&mut sdk)?;
 
     let library = folder.path().join("libleasehold_sdk.rmeta");
-    let mut application = compiler(workspace, folder.path());
+    let mut application = compiler(workspace, &built, folder.path());
     execute(application.arg(APPLICATION).arg(format!("--extern=leasehold_sdk={}", library.display())))
 }
 
-fn compiler(workspace: &Workspace, out_dir: &Path) -> Command {
+fn compiler(workspace: &Workspace, built: &[Value], out_dir: &Path) -> Command {
     let mut rustc = Command::new("rustc");
     rustc.args(["--edition=2024", "--crate-type=lib", "--emit=metadata", "-Dwarnings", "--out-dir"]).arg(out_dir);
-    rustc.arg(format!("-Ldependency={}", workspace.target().join("debug/deps").display()));
+    let folders = built.iter().filter_map(|unit| Path::new(unit["filenames"][0].as_str()?).parent());
+    rustc.args(folders.map(|folder| format!("-Ldependency={}", folder.display())));
     rustc.current_dir(workspace.root());
     rustc
 }

@@ -12,7 +12,7 @@ const SLEEP: &str = "sleep(";
 /// Words that make a question of a doc comment.
 const QUESTIONS: [&str; 5] = ["What", "Whether", "Who", "Where", "How"];
 /// The CSP forbids the first, the second skips escaping, and htmx would evaluate the others.
-const NOT_IN_PAGES: [&str; 5] = ["style=", "PreEscaped", "hx-on", "js:", "hx-trigger"];
+const NOT_IN_PAGES: [&str; 5] = ["style=", "already_escaped(", "hx-on", "js:", "hx-trigger"];
 
 /// Checks one file.
 pub fn check(path: &str, text: &str) -> Vec<Finding> {
@@ -139,7 +139,13 @@ mod tests {
 
     #[test]
     fn a_page_holds_no_style_raw_markup_or_script() {
-        for line in ["p style=\"top: 0\"", "(PreEscaped(text))", "hx-on:click", "\"js:{}\"", "hx-trigger=\"load[a]\""] {
+        for line in [
+            "p style=\"top: 0\"",
+            "Html::from_already_escaped(text)",
+            "hx-on:click",
+            "\"js:{}\"",
+            "hx-trigger=\"load[a]\"",
+        ] {
             let text = format!("//! A page.\n{line}\n");
             assert_eq!(check("runtime/dashboard/src/a.rs", &text).len(), 1, "{line}");
             assert!(check("runtime/http/src/a.rs", &text).is_empty());

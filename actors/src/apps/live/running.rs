@@ -276,7 +276,7 @@ impl Running {
             mailbox.set_status(Status::Waiting(wake_at));
         }
         self.turn = None;
-        self.sleep(context, clock, now, wake_at);
+        self.sleep(context, clock, now, wake_at, has_sources);
         if self.is_lent
             && !is_blocked
             && let Some(instance) = self.instance.take()
@@ -343,9 +343,20 @@ impl Running {
 
     /// Wakes the task at the latest at `wake_at`.
     #[inline]
-    fn sleep(&mut self, context: &mut Context<'_>, clock: &dyn Clock, now: Duration, wake_at: Option<Duration>) {
+    fn sleep(
+        &mut self,
+        context: &mut Context<'_>,
+        clock: &dyn Clock,
+        now: Duration,
+        wake_at: Option<Duration>,
+        has_sources: bool,
+    ) {
         let Some(wake_at) = wake_at else { return };
         let is_kept = self.alarm.as_ref().is_some_and(|(at, _)| now < *at && *at <= wake_at);
+        // The task's waker never changes, so the real timer of an idle stop needs only one poll.
+        if is_kept && !has_sources && clock.is_real() {
+            return;
+        }
 
         // Without its Tokio budget, the sleep would not register the waker.
         self.alarm.take_if(|_| !is_kept);

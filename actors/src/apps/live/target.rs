@@ -37,15 +37,15 @@ impl Display for Target {
 
 /// A kind and a key as the key of a map. A short one is stored in the map itself, so a lookup follows no pointer.
 #[derive(PartialEq, Eq, Hash)]
-pub(super) struct MapKey(SmallVec<[u8; 48]>);
+pub(super) struct MapKey(SmallVec<u8, 48>);
 
 impl MapKey {
     #[inline]
     pub fn new(kind: &str, key: &str) -> Self {
-        let mut bytes = SmallVec::from_slice(kind.as_bytes());
+        let mut bytes = SmallVec::from(kind.as_bytes());
         // No text has this byte.
         bytes.push(0xff);
-        bytes.extend_from_slice(key.as_bytes());
+        bytes.extend(key.as_bytes());
         Self(bytes)
     }
 }

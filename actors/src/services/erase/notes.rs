@@ -28,7 +28,7 @@ pub(super) async fn blank(engine: &EngineHandle, executions: &[&Execution]) -> E
 
     forget_samples_here(engine, &ids);
     // A node that does not answer may still show a sample, so its silence fails the call.
-    let peers = engine.env.cluster.as_ref().map(|cluster| cluster.peers()).unwrap_or_default();
+    let peers = engine.env.cluster.as_ref().map_or_default(|cluster| cluster.peers());
     try_join_all(peers.iter().map(|peer| remote_calls::call::<()>(peer, FORGET_SAMPLES, &ids))).await.map(drop)
 }
 

@@ -56,7 +56,7 @@ fn settings(engine: &EngineHandle, rules: &RetentionRules, lane: Option<&LaneId>
     };
     let failures = rules.kept_failures()?;
     let longer = failures.of(rules, lane).map(|ms| Keep { max_age_ms: Some(ms), max_count: None });
-    let longer = longer.map(|keep| format!(", and failed ones at least {keep}")).unwrap_or_default();
+    let longer = longer.map_or_default(|keep| format!(", and failed ones at least {keep}"));
     settings.summary =
         format!("Finished executions{place} are kept {keep}{longer}; events are kept {}.{others}", rules.events);
 

@@ -61,7 +61,7 @@ pub(super) async fn rules(engine: &EngineHandle, plan: &mut Plan) -> EngineResul
         // A plan without cursors is new, so it continues from the stored progress.
         if plan.progress.judged.is_empty() {
             let saved = engine.load_named::<SweepProgress>(OP, Partition::SYSTEM, SweepProgress::record_key()).await?;
-            plan.progress = saved.map(Arc::unwrap_or_clone).unwrap_or_default();
+            plan.progress = saved.map_or_default(Arc::unwrap_or_clone);
         }
         plan.rules = Some(stored_rules(engine, OP).await?);
     }

@@ -57,7 +57,7 @@ impl Tail {
         let (version, page) = if let Some((version, seen)) = self.caught_up.take()
             && let Some(mut frames) = self.pushed(version, seen).await?
         {
-            let last_id = frames.last().map(|frame| frame.id).unwrap_or_default();
+            let last_id = frames.last().map_or_default(|frame| frame.id);
             frames.retain(|frame| self.query.shows(frame.mode) && frame.id >= self.query.from);
             let has_more = frames.len() > self.query.limit;
             frames.truncate(self.query.limit);

@@ -91,7 +91,7 @@ impl Queues for PostgresBackend {
     ) -> StoreResult<Vec<ReadyGroup>> {
         // A lane's name is never empty, so the empty string sorts before every group.
         let lane = after.map_or("", |after| after.lane_id.as_str());
-        let requirements = after.map(|after| group_text(&after.requirements)).unwrap_or_default();
+        let requirements = after.map_or_default(|after| group_text(&after.requirements));
         let rows = self.read(GROUPS, || Binds::of(&[&partition, &lane, &requirements.as_str(), &page(limit)])).await?;
         rows.iter().map(|row| group(row, &GroupColumns { lane: 0, requirements: 1, record: 2 })).collect()
     }

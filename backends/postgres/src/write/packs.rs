@@ -120,7 +120,7 @@ impl Packs {
             let deleted = front(&mut all_deleted, partition);
 
             // Work on a copy. `note` stores it once the commit has succeeded.
-            let mut pack = self.known().packs.get(&term).map(|pack| Pack::clone(pack)).unwrap_or_default();
+            let mut pack = self.known().packs.get(&term).map_or_default(|pack| Pack::clone(pack));
             let running_before = pack.running.len();
 
             // A pack is outdated if the batch writes a member's row, because the entry would override the new record.

@@ -70,7 +70,7 @@ impl Connections {
             let (current, shard) = match self.read_shard(primary).await? {
                 Ok(found) => found,
                 // The server does not reveal its slots either, so this result holds for all of them.
-                Err(reason) => return Ok((Replication::Unconfirmed(reason), vec![0..=u16::MAX])),
+                Err(reason) => return Ok((Replication::Unconfirmed(reason), std::iter::once(0..=u16::MAX).collect())),
             };
             // The target is the offset of the round's first poll, so that later commits do not prolong the wait. The id
             // of the replication stream is the current one, because it changes when the first replica attaches, while

@@ -64,7 +64,7 @@ impl Queues for SqliteBackend {
     ) -> StoreResult<Vec<ReadyGroup>> {
         // No lane is empty, so the empty string sorts before every group.
         let lane = after.map_or("", |after| after.lane_id.as_str());
-        let requirements = after.map(|after| after.requirements.to_csv()).unwrap_or_default();
+        let requirements = after.map_or_default(|after| after.requirements.to_csv());
         let binds = Binds::of(&[&partition, &lane, &requirements.as_str(), &page(limit)]);
         self.read(GROUPS.into(), binds).await?.iter().map(group).collect()
     }
@@ -115,7 +115,7 @@ async fn groups_of(store: &SqliteBackend, partition: Partition, lane: &LaneId) -
     // The query finds only the sets after a cursor, and no cursor precedes the empty set.
     let mut sets = vec![CapabilitySet::EMPTY];
     loop {
-        let after = sets.last().map(CapabilitySet::to_csv).unwrap_or_default();
+        let after = sets.last().map_or_default(CapabilitySet::to_csv);
         let binds = Binds::of(&[&partition, &lane.as_str(), &after.as_str(), &page(PAGE_MAX)]);
         let rows = store.read(LANE_GROUPS.into(), binds).await?;
         for row in &rows {

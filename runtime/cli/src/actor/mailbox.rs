@@ -98,7 +98,7 @@ pub(super) fn show(mailbox: &MailboxView, target: &Target) {
     }
 
     let mut table = Table::of_pairs();
-    let since = mailbox.stuck_since.map(|at| format!(" since {at}")).unwrap_or_default();
+    let since = mailbox.stuck_since.map_or_default(|at| format!(" since {at}"));
     table.row(["mailbox", &format!("{}/{} in {}", mailbox.name, mailbox.key, mailbox.namespace)]);
     table.row(["condition", &format!("{}{since}", condition(mailbox))]);
     // `poison` is the message whose failure has paused the mailbox.
@@ -122,7 +122,7 @@ pub(super) fn show(mailbox: &MailboxView, target: &Target) {
     }
     for reminder in &mailbox.reminders {
         let due = reminder.due_at.map_or_else(|| "was sent".to_owned(), |at| format!("at {at}"));
-        let every = reminder.every_ms.map(|ms| format!(", every {}", render::span(ms))).unwrap_or_default();
+        let every = reminder.every_ms.map_or_default(|ms| format!(", every {}", render::span(ms)));
         table.row(["reminder", &format!("{}: {} {due}{every}", reminder.name, reminder.kind)]);
     }
 
@@ -202,8 +202,8 @@ impl List {
                 one.reminders.len().to_string(),
                 one.changed_at
                     .map_or_else(|| if one.has_state { "unknown" } else { "" }.to_owned(), |at| time::minute(at.0)),
-                one.state_bytes.map(|bytes| bytes.to_string()).unwrap_or_default(),
-                one.schema.map(|schema| schema.to_string()).unwrap_or_default(),
+                one.state_bytes.map_or_default(|bytes| bytes.to_string()),
+                one.schema.map_or_default(|schema| schema.to_string()),
             ];
             table.row(cells.iter().take(columns).map(String::as_str));
         }

@@ -180,7 +180,7 @@ impl Walk {
             self.mended += u64::from(flaw.mended);
             if self.shown.len() < SHOWN_MAX {
                 let kind = output::plain(&serde_json::json!(flaw.kind));
-                let id = flaw.execution_id.map(|id| format!(" {}", id.plain())).unwrap_or_default();
+                let id = flaw.execution_id.map_or_default(|id| format!(" {}", id.plain()));
                 let detail = output::printable(&format!("{kind} in {}{id}", flaw.place));
                 self.shown.push(if flaw.mended {
                     Finding::ok("mended", detail)

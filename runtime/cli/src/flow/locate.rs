@@ -91,7 +91,7 @@ fn unknown_member<'a>(file: &FlowFile<'a>) -> Option<(&'a str, String)> {
     dependencies(file).into_iter().find_map(|Dependency { upstream, downstream, part }| {
         let unknown = [&upstream, &downstream].into_iter().find(|name| names.binary_search(name).is_err())?;
         let hint = nearest(unknown, names.iter().map(String::as_str));
-        let hint = hint.map(|name| format!("; did you mean `{name}`?")).unwrap_or_default();
+        let hint = hint.map_or_default(|name| format!("; did you mean `{name}`?"));
         let [downstream, upstream, unknown] = [&downstream, &upstream, unknown].map(|name| shown(name));
         Some((part, format!("`{downstream}` comes after `{upstream}`, but no member is named `{unknown}`{hint}")))
     })

@@ -87,7 +87,7 @@ pub(super) fn label(member: &MemberView) -> &str {
 /// Formats the reason for which a member waits or has ended badly.
 pub(super) fn reason(member: &MemberView) -> String {
     let reason = member.reason.as_deref().filter(|reason| !reason.is_empty());
-    reason.map(|reason| format!("  ({})", output::shortened(readable(reason), REASON_CHARS))).unwrap_or_default()
+    reason.map_or_default(|reason| format!("  ({})", output::shortened(readable(reason), REASON_CHARS)))
 }
 
 /// Formats a member's *join*, the rule for how many of its dependencies must succeed, and its progress.
@@ -136,7 +136,7 @@ fn tree(members: &[MemberView]) -> Vec<String> {
         roots.iter().rev().map(|root| (*root, 0, String::new(), "", "")).collect();
     while let Some((own, depth, indent, branch, under)) = open.pop() {
         let member = &members[own];
-        let join = member.edge_group.as_ref().map(join).unwrap_or_default();
+        let join = member.edge_group.as_ref().map_or_default(join);
         let mut line = format!("{indent}{branch}{}  {}{join}", label(member), member.public_state);
         if !others[own].is_empty() {
             let names: Vec<_> = others[own].iter().map(|other| label(&members[*other])).collect();

@@ -178,7 +178,7 @@ fn lists(command: &Command, words: &str, listed: Listed) -> Vec<String> {
         let heading = if parts.is_empty() && list[0].0 == Group::Further { "Commands" } else { list[0].0.heading() };
         let mut lines = vec![format!("{header}{heading}:{header:#}")];
         lines.extend(list.iter().map(|(_, inner)| {
-            let about = inner.get_about().map(ToString::to_string).unwrap_or_default();
+            let about = inner.get_about().map_or_default(ToString::to_string);
             format!("  {literal}{:width$}{literal:#}  {about}", inner.get_name())
         }));
         parts.push(lines.join("\n"));

@@ -64,7 +64,7 @@ impl Tool {
             about: match name {
                 // This tool's output differs from the command's; see `inspect.rs`.
                 "inspect" => "Show an execution, its attempts and its result".to_owned(),
-                _ => leaf.get_about().map(ToString::to_string).unwrap_or_default(),
+                _ => leaf.get_about().map_or_default(ToString::to_string),
             },
             arguments: arguments.split(' ').map(|name| (name, find(name).clone())).collect(),
             parser: Command::new("leasehold").no_binary_name(true).subcommand(path[1].clone()),
@@ -151,7 +151,7 @@ fn is_flag(arg: &Arg) -> bool {
 }
 
 fn schema(name: &str, arg: &Arg) -> Value {
-    let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+    let help = arg.get_help().map_or_default(ToString::to_string);
     let (kind, help) = match (name, value_name(arg)) {
         ("limit", _) => ("integer", format!("The maximum number of items to return; {LIMIT} by default")),
         ("after" | "priority" | "if_replays", _) => ("integer", help),

@@ -127,8 +127,8 @@ fn definition(answer: &ScheduleAnswer, schedule: &ScheduleView) -> Vec<(&'static
         ("overlap", schedule.overlap.to_string()),
         ("unclaimed run", if schedule.replace_unclaimed { "is replaced" } else { "" }.to_owned()),
         ("catch up", schedule.catch_up.to_string()),
-        ("catch up window", schedule.catch_up_window_ms.map(span).unwrap_or_default()),
-        ("jitter", Some(schedule.jitter_ms).filter(|ms| *ms > 0).map(span).unwrap_or_default()),
+        ("catch up window", schedule.catch_up_window_ms.map_or_default(span)),
+        ("jitter", Some(schedule.jitter_ms).filter(|ms| *ms > 0).map_or_default(span)),
     ];
 
     if let Some(work) = &answer.execution {

@@ -241,7 +241,7 @@ impl CreateApiKey {
     /// `invalid_input`.
     pub fn record(self, id: ApiKeyId, digest: SecretDigest, now: TimestampMs) -> Result<ApiKey, EngineError> {
         ApiKeyName::check("name", &self.name)?;
-        let scopes: Scopes = self.scopes.iter().chain(self.role.map(Role::scopes).unwrap_or_default().iter()).collect();
+        let scopes: Scopes = self.scopes.iter().chain(self.role.map_or_default(Role::scopes).iter()).collect();
         if scopes.is_empty() {
             return refuse(
                 "role: an API key needs a role (viewer, producer, worker, approver, \

@@ -144,8 +144,16 @@ pub(super) fn plain(pasted: &str) -> String {
 
 /// Passes six fields to `croner`. Returns `None` if it rejects them.
 fn parse(fields: &[&str]) -> Option<croner::Cron> {
+    // A step from a weekday goes on to 7, which is Sunday, and stored schedules rely on that. `croner` would stop at 6.
+    let to_sunday = |item: &str| match item.split_once('/') {
+        Some((first, step)) if !first.is_empty() && !first.contains(['*', '-']) => format!("{first}-7/{step}"),
+        _ => item.to_owned(),
+    };
+    let weekdays: Vec<_> = fields[WEEKDAY].split(',').map(to_sunday).collect();
+    let text = format!("{} {}", fields[..WEEKDAY].join(" "), weekdays.join(","));
+
     // `croner` reads a SUN that ends a range as 7, which turns a range from Sunday into the whole week.
-    let text = fields.join(" ").replace("SUN-SUN", "0-0").replace("0-SUN", "0-0");
+    let text = text.replace("SUN-SUN", "0-0").replace("0-SUN", "0-0");
     CronParser::builder().sloppy_ranges(true).build().parse(&text).ok()
 }
 

@@ -125,7 +125,7 @@ fn add_budgets(facts: &Facts, found: &mut Vec<Blocker>) {
 
 /// Returns the id of the execution's quota policy, and the words that name that policy or the execution's key in it.
 fn quota_names(execution: &Execution, facts: &Facts) -> (String, String) {
-    let policy_id = execution.quota_policy_id().map(|id| id.to_string()).unwrap_or_default();
+    let policy_id = execution.quota_policy_id().map_or_default(|id| id.to_string());
     let subject = facts.quota_key.as_ref().map_or_else(|| format!("quota {policy_id}"), ToString::to_string);
     (policy_id, subject)
 }

@@ -83,7 +83,7 @@ pub fn due_at(execution: &Execution) -> Option<TimestampMs> {
 
 /// Returns a label such as `waiting for a message`, for a wait that the execution's state would describe badly.
 pub fn waiting(execution: &Execution) -> Option<String> {
-    let until = due_at(execution).map(|at| format!(" until {}", Rfc3339(at))).unwrap_or_default();
+    let until = due_at(execution).map_or_default(|at| format!(" until {}", Rfc3339(at)));
     Some(match Cause::of(execution)? {
         Cause::Sleeping => format!("sleeping{until}"),
         Cause::WaitsForMessage => format!("waiting for a message{until}"),

@@ -134,7 +134,7 @@ impl AttachedLimit {
 impl std::fmt::Display for AttachedLimit {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let lack = if self.exists { "" } else { ", which does not exist and limits nothing" };
-        let key = self.key.as_ref().map(|key| format!("key {key:?} of ")).unwrap_or_default();
+        let key = self.key.as_ref().map_or_default(|key| format!("key {key:?} of "));
         write!(f, "{key}{} {}{lack}", self.kind, self.name.as_ref().unwrap_or(&self.id))
     }
 }

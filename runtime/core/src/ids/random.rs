@@ -100,51 +100,63 @@ macro_rules! uuid_id {
 
 uuid_id!(
     /// A graph of executions.
-    FlowId, "flow id"
+    FlowId,
+    "flow id"
 );
 uuid_id!(
     /// A time-bounded exclusive right to drive an attempt; new for each lease.
-    LeaseId, "lease id"
+    LeaseId,
+    "lease id"
 );
 uuid_id!(
     /// One try at an execution.
-    AttemptId, "attempt id"
+    AttemptId,
+    "attempt id"
 );
 uuid_id!(
     /// Something sent to a waitpoint.
-    SignalId, "signal id"
+    SignalId,
+    "signal id"
 );
 uuid_id!(
     /// A place where an execution waits for signals.
-    WaitpointId, "waitpoint id"
+    WaitpointId,
+    "waitpoint id"
 );
 uuid_id!(
     /// One pause of an execution.
-    SuspensionId, "suspension id"
+    SuspensionId,
+    "suspension id"
 );
 uuid_id!(
     /// A job that changes many executions.
-    BulkId, "bulk id"
+    BulkId,
+    "bulk id"
 );
 uuid_id!(
     /// A budget.
-    BudgetId, "budget id"
+    BudgetId,
+    "budget id"
 );
 uuid_id!(
     /// A quota policy.
-    QuotaPolicyId, "quota policy id"
+    QuotaPolicyId,
+    "quota policy id"
 );
 uuid_id!(
     /// A dependency between two members of a flow.
-    EdgeId, "edge id"
+    EdgeId,
+    "edge id"
 );
 uuid_id!(
     /// A process of the cluster.
-    NodeId, "node id"
+    NodeId,
+    "node id"
 );
 uuid_id!(
     /// One call of a client, so that its repeat is recognised.
-    RequestId, "request id"
+    RequestId,
+    "request id"
 );
 
 #[cfg(test)]

@@ -100,7 +100,7 @@ impl Runs {
             opened = home().unwrap_or(own);
             Some(u32::from(opened) << 16 | u32::from(self.length - 1))
         };
-        let (Ok(run) | Err(run)) = self.run.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
+        let (Ok(run) | Err(run)) = self.run.try_update(Ordering::Relaxed, Ordering::Relaxed, next);
 
         // `run` is the value before the update, so 0 means that this call has started a run.
         match left(run) {

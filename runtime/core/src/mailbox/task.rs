@@ -143,7 +143,7 @@ pub(crate) fn read_task(view: &mut View<'_>, front: &Execution) -> Result<Option
 
     // Only the first attempt has followers, because one of them may have crashed the previous worker.
     let mailbox = mailbox.filter(|_| front.total_attempt_count == 1);
-    let followers = mailbox.map(|mailbox| followers(view, &mailbox, front)).unwrap_or_default();
+    let followers = mailbox.map_or_default(|mailbox| followers(view, &mailbox, front));
     let has_next = count > 1 + followers.len() as u64;
     let task = ActorTask::alone(front, ActorSnapshot::of(state.as_deref()))?;
     Ok(task.map(|task| ActorTask { followers, has_next, ..task }))

@@ -50,7 +50,7 @@ impl LaneOrder {
             // Starting from the current time keeps versions rising even if the store has lost the last order.
             version: old.map_or(0, |old| old.version).max(now.0.unsigned_abs()) + 1,
             settled: false,
-            extensions: old.map(|old| old.extensions.clone()).unwrap_or_default(),
+            extensions: old.map_or_default(|old| old.extensions.clone()),
         }
     }
 

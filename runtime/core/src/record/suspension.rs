@@ -319,7 +319,7 @@ impl Suspension {
 
         // A wait for 2 of 3 approvals can succeed although one vote was a rejection. Leave such votes out, because
         // workers treat a wait as approved only if all its signals are approvals.
-        let outvoted = self.satisfied_at.map(|_| self.progress.rejecting(&self.condition)).unwrap_or_default();
+        let outvoted = self.satisfied_at.map_or_default(|_| self.progress.rejecting(&self.condition));
         let satisfiers = self.progress.satisfiers().iter().filter_map(|satisfier| {
             let key = satisfier.waitpoint_key(&self.condition).filter(|key| !outvoted.contains(key))?;
             let bound = self.waitpoints.iter().find(|bound| *bound.waitpoint_key == *key)?;

@@ -55,7 +55,7 @@ impl Note {
     /// becomes `None` if any other part is set.
     #[must_use]
     pub fn as_stored(&self) -> Self {
-        self.pack().as_deref().map(Self::unpack).unwrap_or_default()
+        self.pack().as_deref().map_or_default(Self::unpack)
     }
 
     fn pack(&self) -> Option<String> {
@@ -94,7 +94,7 @@ impl bincode::Encode for Note {
 
 impl<C> bincode::Decode<C> for Note {
     fn decode<D: bincode::de::Decoder<Context = C>>(decoder: &mut D) -> Result<Self, bincode::error::DecodeError> {
-        Ok(Option::<String>::decode(decoder)?.as_deref().map(Self::unpack).unwrap_or_default())
+        Ok(Option::<String>::decode(decoder)?.as_deref().map_or_default(Self::unpack))
     }
 }
 

@@ -26,8 +26,10 @@ impl Secret {
             return None;
         }
         digits
-            .chunks_exact(2)
-            .map(|pair| Some(nibble(pair[0])? << 4 | nibble(pair[1])?))
+            .as_chunks()
+            .0
+            .iter()
+            .map(|&[high, low]| Some(nibble(high)? << 4 | nibble(low)?))
             .collect::<Option<_>>()
             .map(Self)
     }

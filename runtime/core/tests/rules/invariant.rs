@@ -22,7 +22,7 @@ fn every_broken_record_is_noticed_by_its_rule() {
         (S::Revoked, "a revocation has a reason", |e| e.lease_revoke_reason = None),
         (S::Leased, "the lease has the last epoch issued", |e| e.lease_epoch = LeaseEpoch(9)),
         (S::Leased, "a lease expires its time after the last renewal", |e| {
-            Arc::make_mut(e.lease.as_mut().unwrap()).ttl_ms += 1
+            Arc::make_mut(e.lease.as_mut().unwrap()).ttl_ms += 1;
         }),
         (S::Leased, "renewal is advised at two thirds", |e| {
             Arc::make_mut(e.lease.as_mut().unwrap()).renewal_deadline = TimestampMs(0);
@@ -32,18 +32,18 @@ fn every_broken_record_is_noticed_by_its_rule() {
         }),
         (S::Leased, "the first claim starts the execution, its first attempt and its epochs", |e| e.started_at = None),
         (S::RetryEligible, "the current attempt is the last of all", |e| {
-            Arc::make_mut(e.attempt.as_mut().unwrap()).index.0 = 4
+            Arc::make_mut(e.attempt.as_mut().unwrap()).index.0 = 4;
         }),
         (S::RetryEligible, "every attempt had a lease", |e| e.total_attempt_count = 2),
         (S::Leased, "the attempt belongs to the execution", |e| {
-            Arc::make_mut(e.attempt.as_mut().unwrap()).execution = 0
+            Arc::make_mut(e.attempt.as_mut().unwrap()).execution = 0;
         }),
         (S::Leased, "lease and attempt agree on each other and on the worker", |e| {
             Arc::make_mut(e.attempt.as_mut().unwrap()).worker_instance_id =
                 leasehold_core::ids::WorkerInstanceId::new("other");
         }),
         (S::Completed, "an attempt is dated when it ends", |e| {
-            Arc::make_mut(e.attempt.as_mut().unwrap()).ended_at = None
+            Arc::make_mut(e.attempt.as_mut().unwrap()).ended_at = None;
         }),
         (S::Resumable, "the attempt stands where the state vector says", |e| {
             Arc::make_mut(e.attempt.as_mut().unwrap()).lifecycle = AttemptLifecycle::Started;
@@ -155,7 +155,7 @@ fn what_must_never_change_is_noticed() {
         ("the start is dated once", |e| e.started_at = Some(TimestampMs(1))),
         ("the epoch moves only with a lease", |e| e.lease_epoch = LeaseEpoch(2)),
         ("an ended attempt never changes", |e| {
-            Arc::make_mut(e.attempt.as_mut().unwrap()).ended_at = Some(TimestampMs(1))
+            Arc::make_mut(e.attempt.as_mut().unwrap()).ended_at = Some(TimestampMs(1));
         }),
         ("an attempt keeps its id and index", |e| Arc::make_mut(e.attempt.as_mut().unwrap()).index.0 = 1),
         ("retries are counted one at a time and start over with a replay", |e| e.retry_count = 0),

@@ -40,7 +40,7 @@ const fn job_look(job: &BulkReport) -> (&'static str, Tone, &'static str) {
 }
 
 /// Renders a job's progress. The total is known in advance only if the job was started with a limit.
-fn progress(job: &BulkReport) -> Markup {
+fn progress(job: &BulkReport) -> Html {
     let done = job.changed + job.skipped + job.refused;
     let whole = if job.state == BulkState::Completed { Some(done) } else { job.filter.limit.map(u64::from) };
     html! {
@@ -68,7 +68,7 @@ fn terms(cx: &Cx, job: &BulkReport) -> Vec<String> {
     shown.collect()
 }
 
-fn stop_button(cx: &Cx, job: &BulkReport) -> Markup {
+fn stop_button(cx: &Cx, job: &BulkReport) -> Html {
     html! {
         @if job.state == BulkState::Running && cx.may(Scope::Operate) {
             (ask("Stop", &cx.links.bulk(job.bulk_id).at("stop").back_to(&cx.here)))
@@ -212,7 +212,7 @@ fn parent(refusal: &BulkRefusal) -> Option<ExecutionId> {
     parent.strip_suffix(" instead")?.parse().ok()
 }
 
-fn refusals(cx: &Cx, job: &BulkReport) -> Markup {
+fn refusals(cx: &Cx, job: &BulkReport) -> Html {
     if job.refused == 0 {
         return empty(if job.state.is_open() { "None so far." } else { "No changes were rejected." }, html! {});
     }
@@ -247,7 +247,7 @@ fn refusals(cx: &Cx, job: &BulkReport) -> Markup {
 }
 
 /// Lists the flows that the job has left with failed or skipped members.
-fn incomplete(cx: &Cx, job: &BulkReport) -> Markup {
+fn incomplete(cx: &Cx, job: &BulkReport) -> Html {
     card(
         "Incomplete flows",
         html! { small { (grouped(job.incomplete_flows)) } },

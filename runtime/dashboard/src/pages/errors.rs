@@ -92,7 +92,7 @@ async fn show(cx: &Cx) -> Answer {
                             html! { @for group in &page.items[shown] { (row(cx, group, group.id == chosen.id)) } },
                         ))
                         (foot)
-                        @if !earlier.0.is_empty() { div.foot { (earlier) } }
+                        @if !is_blank(&earlier) { div.foot { (earlier) } }
                     }
                 }
                 (panel(cx, chosen))
@@ -115,7 +115,7 @@ pub(super) fn none(cx: &Cx, page: &ErrorPage, window: &Window) -> String {
 }
 
 /// Renders a notice for each reason why the counts may be incomplete.
-fn gaps(cx: &Cx, page: &ErrorPage) -> Markup {
+fn gaps(cx: &Cx, page: &ErrorPage) -> Html {
     html! {
         @if !page.missing_nodes.is_empty() {
             (notice(Tone::Late, html! {
@@ -152,7 +152,7 @@ const fn tone(group: &ErrorGroup) -> Tone {
 }
 
 /// Renders the icon that tells permanent failures from those that were only retried.
-fn sign(group: &ErrorGroup) -> Markup {
+fn sign(group: &ErrorGroup) -> Html {
     let (name, label) = if group.failed > 0 { ("failed", "Failed") } else { ("warning", "Retried") };
     mark(name, tone(group), label)
 }
@@ -168,7 +168,7 @@ fn members(cx: &Cx, group: &ErrorGroup) -> Link {
 }
 
 /// Renders the button that replays the whole group. Messages that an actor rejected can only be replayed one by one.
-fn replay(cx: &Cx, group: &ErrorGroup) -> Markup {
+fn replay(cx: &Cx, group: &ErrorGroup) -> Html {
     html! {
         @if group.failed > 0 && !group.is_rejection() && cx.may(Scope::Operate) {
             (ask("Replay all", &cx.links.change_all("replay", &members(cx, group)).back_to(&cx.here)))
@@ -176,7 +176,7 @@ fn replay(cx: &Cx, group: &ErrorGroup) -> Markup {
     }
 }
 
-fn row(cx: &Cx, group: &ErrorGroup, is_chosen: bool) -> Markup {
+fn row(cx: &Cx, group: &ErrorGroup, is_chosen: bool) -> Html {
     html! {
         tr.picked[is_chosen] id={ "group-" (group.id) } {
             th.clip.two scope="row" {
@@ -206,7 +206,7 @@ fn row(cx: &Cx, group: &ErrorGroup, is_chosen: bool) -> Markup {
 }
 
 /// Renders the side panel with the details of the selected group.
-fn panel(cx: &Cx, group: &ErrorGroup) -> Markup {
+fn panel(cx: &Cx, group: &ErrorGroup) -> Html {
     html! {
         section #group .card.panel aria-label="The selected group" {
             header { (sign(group)) h2.name { (group.kind) } (more("Show executions", &members(cx, group))) }
@@ -268,7 +268,7 @@ fn panel(cx: &Cx, group: &ErrorGroup) -> Markup {
 }
 
 /// Renders all failures over time, with the share of the chosen group.
-fn chart(cx: &Cx, page: &ErrorPage, chosen: &ErrorGroup, steps: usize) -> Markup {
+fn chart(cx: &Cx, page: &ErrorPage, chosen: &ErrorGroup, steps: usize) -> Html {
     const HEIGHT: u64 = 96;
     let step_ms = ERROR_STEP_MS * steps as u64;
     // Bars begin at round times, so the first one may cover fewer steps.

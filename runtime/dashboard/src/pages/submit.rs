@@ -99,7 +99,7 @@ async fn form(cx: &Cx) -> Answer {
 }
 
 /// Renders the form with the values in `fields`. `warning` appears above them.
-fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, task: Option<&TaskEntry>, warning: &Markup) -> Page {
+fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, task: Option<&TaskEntry>, warning: &Html) -> Page {
     let value = |name| fields.raw(name).unwrap_or_default();
     let namespace = fields.get("in").or(cx.namespace.as_ref().map(Namespace::as_str)).unwrap_or("default");
     let own_lane = cx.caller.namespace().map_or_else(|| "default".to_owned(), |own| format!("{own}:default"));

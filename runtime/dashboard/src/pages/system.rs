@@ -48,7 +48,7 @@ async fn show(cx: &Cx) -> Answer {
     Page::new(Section::System, "System", body).live().reply()
 }
 
-fn summary(cluster: &ClusterDescription, stats: &EngineStats) -> Markup {
+fn summary(cluster: &ClusterDescription, stats: &EngineStats) -> Html {
     let is_away = |node: &&NodeDescription| matches!(node.state, NodeState::Lost | NodeState::Silent);
     let away = cluster.items.iter().filter(is_away).count() as u64;
     let store = match cluster.store.as_str() {
@@ -97,7 +97,7 @@ const fn node_look(state: NodeState) -> (&'static str, Tone, &'static str) {
     }
 }
 
-fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
+fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Html {
     let rows = html! {
         @for node in &cluster.items {
             @let (name, tone, word) = node_look(node.state);
@@ -153,7 +153,7 @@ fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
     )
 }
 
-fn supervised(cx: &Cx, tree: &SupervisionTree) -> Markup {
+fn supervised(cx: &Cx, tree: &SupervisionTree) -> Html {
     let rows = html! {
         @for row in &tree.items {
             @let (above, name) = row.kind.split_at(row.kind.rfind('/').map_or(0, |at| at + 1));
@@ -179,7 +179,7 @@ fn supervised(cx: &Cx, tree: &SupervisionTree) -> Markup {
     }
 }
 
-fn stuck(stats: &EngineStats) -> Markup {
+fn stuck(stats: &EngineStats) -> Html {
     let meaning = |reason: &str| match reason {
         "not_queued" => "The execution should be in a queue, but is not.",
         "no_timer" => "The execution's timer is missing.",
@@ -211,8 +211,8 @@ fn stuck(stats: &EngineStats) -> Markup {
     card("Stuck work", html! {}, body)
 }
 
-fn kept(rules: &RetentionSettings) -> Markup {
-    let row = |what: Markup, keep: Keep, failed_ms: Option<u64>| {
+fn kept(rules: &RetentionSettings) -> Html {
+    let row = |what: Html, keep: Keep, failed_ms: Option<u64>| {
         html! {
             tr {
                 th scope="row" { (what) }

@@ -102,7 +102,7 @@ fn some<'a>(mut names: impl Iterator<Item = &'a str>) -> String {
     }
 }
 
-fn load(worker: &WorkerEntry) -> Markup {
+fn load(worker: &WorkerEntry) -> Html {
     let busy = u64::from(worker.busy);
     html! {
         (gauge(busy, worker.slots.map_or(busy, u64::from), Tone::Run)) (grouped(busy))
@@ -110,12 +110,12 @@ fn load(worker: &WorkerEntry) -> Markup {
     }
 }
 
-fn last_heartbeat(cx: &Cx, worker: &WorkerEntry) -> Markup {
+fn last_heartbeat(cx: &Cx, worker: &WorkerEntry) -> Html {
     html! { @match worker.last_heartbeat_at { Some(at) => (cx.ago(at.0)), None => span.faint { "runs in a node" }, } }
 }
 
 /// Renders a table of workers.
-pub(super) fn rows(cx: &Cx, workers: &[&WorkerEntry]) -> Markup {
+pub(super) fn rows(cx: &Cx, workers: &[&WorkerEntry]) -> Html {
     // Replicas share a name, and only their instances tell them apart.
     let mut names = BTreeMap::<&str, usize>::new();
     for worker in workers {

@@ -1,16 +1,16 @@
 //! Renders small charts. Sizes are attributes, because the content security policy allows no inline style.
 
 use super::mark::Tone;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Renders the share that a part has of a whole.
-pub(crate) fn gauge(part: u64, whole: u64, tone: Tone) -> Markup {
+pub(crate) fn gauge(part: u64, whole: u64, tone: Tone) -> Html {
     let share = (part as f64 * 100.0 / whole.max(1) as f64).min(100.0);
     html! { svg.gauge.(tone) aria-hidden="true" { rect.fill width=(format!("{share:.0}%")) height="6" rx="3" {} } }
 }
 
 /// Renders values as a line with its area, 88 by 20 pixels, oldest first.
-pub(crate) fn spark(values: &[u64], tone: Tone) -> Markup {
+pub(crate) fn spark(values: &[u64], tone: Tone) -> Html {
     let top = values.iter().copied().max().unwrap_or(0).max(1) as f64;
     let step = 88.0 / (values.len().max(2) - 1) as f64;
     let point =
@@ -27,7 +27,7 @@ pub(crate) fn spark(values: &[u64], tone: Tone) -> Markup {
 }
 
 /// Renders values as bars, five pixels for each, oldest first.
-pub(crate) fn bars(values: &[u64], tone: Tone) -> Markup {
+pub(crate) fn bars(values: &[u64], tone: Tone) -> Html {
     let top = values.iter().copied().max().unwrap_or(0).max(1);
     html! {
         svg.spark.(tone) width=((values.len() * 5).saturating_sub(2)) height="14" aria-hidden="true" {

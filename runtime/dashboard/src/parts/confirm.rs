@@ -4,14 +4,14 @@ use super::controls::shell;
 use crate::context::Cx;
 use crate::links::Link;
 use crate::reply::{Answer, Page, Section};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// A confirmation question. Its form posts to the URL of the question itself.
 pub(crate) struct Confirm {
     /// The heading, such as `Replay 480 executions?`
     pub question: String,
     /// The consequences, and any fields.
-    pub body: Markup,
+    pub body: Html,
     /// The text of the button, such as `Replay 480`. Without one, the question only informs.
     pub button: Option<String>,
     /// True if the change cannot be taken back.
@@ -23,7 +23,7 @@ pub(crate) struct Confirm {
 }
 
 impl Confirm {
-    pub fn new(question: impl Into<String>, button: impl Into<String>, back: Link, body: Markup) -> Self {
+    pub fn new(question: impl Into<String>, button: impl Into<String>, back: Link, body: Html) -> Self {
         Self { question: question.into(), body, button: Some(button.into()), destroys: false, command: None, back }
     }
 

@@ -1,10 +1,10 @@
 //! Renders the row of large numbers at the top of a page, and short lists of names.
 
 use super::number::{dash, grouped};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Renders each figure from its label, its value and the note below it.
-pub(crate) fn figures(cells: &[(&str, Markup, Markup)]) -> Markup {
+pub(crate) fn figures(cells: &[(&str, Html, Html)]) -> Html {
     html! {
         dl.card.figures {
             @for (label, value, note) in cells { div { dt { (label) } dd { strong { (value) } small { (note) } } } }
@@ -13,7 +13,7 @@ pub(crate) fn figures(cells: &[(&str, Markup, Markup)]) -> Markup {
 }
 
 /// Renders the first names as tags, and counts the others.
-pub(crate) fn tags(names: &[String], most: usize) -> Markup {
+pub(crate) fn tags(names: &[String], most: usize) -> Html {
     html! {
         span.names {
             @for name in names.iter().take(most) { code.tag title=(name) { (name) } " " }

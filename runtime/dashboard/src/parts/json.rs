@@ -6,7 +6,7 @@ use super::mark::Tone;
 use super::number::size;
 use super::refusal::notice;
 use crate::links::Link;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
@@ -36,7 +36,7 @@ pub(crate) fn describe(bytes: &[u8]) -> String {
 }
 
 /// Renders JSON, text or binary bytes. Cuts them at 64 KiB, and then offers the download.
-pub(crate) fn value(bytes: &[u8], download: Option<&Link>) -> Markup {
+pub(crate) fn value(bytes: &[u8], download: Option<&Link>) -> Html {
     let (shown, is_cut) = match (as_json(bytes), str::from_utf8(bytes)) {
         (Some(json), _) => indented(json),
         (None, Ok(text)) => (html! { b { (text[..text.floor_char_boundary(SHOWN_MAX)]) } }, text.len() > SHOWN_MAX),
@@ -111,46 +111,48 @@ fn tokens(json: &str) -> impl Iterator<Item = Token<'_>> {
 }
 
 /// Indents valid JSON. The flag is true if the output was truncated.
-fn indented(json: &str) -> (Markup, bool) {
+fn indented(json: &str) -> (Html, bool) {
     // A collapsible object or array has its content in a `span`. So its opening bracket moves the markup so far onto
     // the stack `outer`, and its closing bracket wraps the content and appends it to that markup.
-    let mut out = html! {};
+    let mut out = Vec::new();
     let mut outer = Vec::new();
     let mut room = SHOWN_MAX;
     for Token { space, text, depth, is_key } in tokens(json) {
         let shown = &text[..text.floor_char_boundary(room.saturating_sub(space.len()))];
-        space[..space.len().min(room)].render_to(&mut out.0);
+        out.push(space[..space.len().min(room)].to_html());
 
         match shown {
             "{" | "[" if depth < FOLDS_MAX => {
-                html! { button.hinge type="button" aria-label="Collapse" aria-expanded="true" { (shown) } }
-                    .render_to(&mut out.0);
+                out.push(html! { button.hinge type="button" aria-label="Collapse" aria-expanded="true" { (shown) } });
                 outer.push(std::mem::take(&mut out));
             }
             "}" | "]" if depth < FOLDS_MAX => {
                 out = enclosed(out, outer.pop().unwrap_or_default());
-                shown.render_to(&mut out.0);
+                out.push(shown.to_html());
             }
-            _ if text.starts_with(['{', '[', '}', ']', ',', ':']) => shown.render_to(&mut out.0),
-            _ => html! {
+            _ if text.starts_with(['{', '[', '}', ']', ',', ':']) => out.push(shown.to_html()),
+            _ => out.push(html! {
                 @if is_key { b { (shown) } } @else if text.starts_with('"') { q { (shown) } } @else { i { (shown) } }
-            }
-            .render_to(&mut out.0),
+            }),
         }
 
         // When the size limit is reached, close all the spans that are still open.
         let Some(left) = room.checked_sub(space.len() + text.len()) else {
-            return (outer.into_iter().rfold(out, enclosed), true);
+            return (joined(outer.into_iter().rfold(out, enclosed)), true);
         };
         room = left;
     }
-    (out, false)
+    (joined(out), false)
 }
 
 /// Appends the content of a bracket to the markup before it.
-fn enclosed(content: Markup, mut before: Markup) -> Markup {
-    html! { span { (content) } }.render_to(&mut before.0);
+fn enclosed(content: Vec<Html>, mut before: Vec<Html>) -> Vec<Html> {
+    before.push(html! { span { (joined(content)) } });
     before
+}
+
+fn joined(pieces: Vec<Html>) -> Html {
+    html! { @for piece in pieces { (piece) } }
 }
 
 /// Returns the length of the JSON string at the start of `text`, including both quotes.

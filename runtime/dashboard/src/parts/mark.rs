@@ -1,7 +1,7 @@
 //! Renders icons, *marks* (coloured icons) and *pills* (coloured badges), and assigns each state its icon and colour.
 
 use leasehold_core::state::PublicState;
-use maud::{Markup, Render, html};
+use maud::{Html, Output, ToHtml, html};
 
 /// The meaning of a colour. It renders as its class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,9 +33,9 @@ impl Tone {
     }
 }
 
-impl Render for Tone {
-    fn render_to(&self, buffer: &mut String) {
-        buffer.push_str(self.class());
+impl ToHtml for Tone {
+    fn append_html_to(&self, output: &mut Output) {
+        output.push(self.class());
     }
 }
 
@@ -63,12 +63,12 @@ pub(crate) fn symbol(name: &str) -> String {
 }
 
 /// Renders an icon in the colour of its text.
-pub(crate) fn icon(name: &str) -> Markup {
+pub(crate) fn icon(name: &str) -> Html {
     html! { svg.icon aria-hidden="true" { use href=(symbol(name)) {} } }
 }
 
 /// Renders a coloured icon. Pass an empty label if visible text already says the same.
-pub(crate) fn mark(name: &str, tone: Tone, label: &str) -> Markup {
+pub(crate) fn mark(name: &str, tone: Tone, label: &str) -> Html {
     let label = Some(label).filter(|label| !label.is_empty());
     html! {
         svg.mark.(tone) role=[label.map(|_| "img")] aria-label=[label] aria-hidden=[label.is_none().then_some("true")] {
@@ -78,16 +78,16 @@ pub(crate) fn mark(name: &str, tone: Tone, label: &str) -> Markup {
 }
 
 /// Renders the mark of a state, with its word for a screen reader.
-pub(crate) fn state_mark(state: PublicState) -> Markup {
+pub(crate) fn state_mark(state: PublicState) -> Html {
     let (name, tone, word) = look(state);
     mark(name, tone, word)
 }
 
 /// Renders a pill from a symbol, a tone and a word, such as those that [`look`] returns.
-pub(crate) fn marked_pill((symbol, tone, word): (&str, Tone, &str)) -> Markup {
+pub(crate) fn marked_pill((symbol, tone, word): (&str, Tone, &str)) -> Html {
     html! { span.pill.(tone) { (mark(symbol, tone, "")) (word) } }
 }
 
-pub(crate) fn pill(tone: Tone, text: &str) -> Markup {
+pub(crate) fn pill(tone: Tone, text: &str) -> Html {
     html! { span.pill.(tone) { (text) } }
 }

@@ -1,6 +1,6 @@
 //! Formats numbers, durations and sizes for people.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 /// Groups the digits: `1,052`.
 pub(crate) fn grouped(number: u64) -> String {
@@ -12,18 +12,18 @@ pub(crate) fn grouped(number: u64) -> String {
 }
 
 /// Shows a number. A zero is faint.
-pub(crate) fn count(number: u64) -> Markup {
+pub(crate) fn count(number: u64) -> Html {
     html! { @if number == 0 { span.faint { "0" } } @else { (grouped(number)) } }
 }
 
 /// Shows that there is no value.
-pub(crate) fn dash() -> Markup {
+pub(crate) fn dash() -> Html {
     html! { span.faint { "–" } }
 }
 
 /// Shows a value, or a dash if there is none.
-pub(crate) fn or_dash(value: Option<impl Render>) -> Markup {
-    value.map_or_else(dash, |value| value.render())
+pub(crate) fn or_dash(value: Option<impl ToHtml>) -> Html {
+    value.map_or_else(dash, |value| value.to_html())
 }
 
 /// Counts things whose plural ends in s: `1 lane`, `1,052 executions`.

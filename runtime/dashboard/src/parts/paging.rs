@@ -3,12 +3,12 @@
 use super::number::grouped;
 use crate::context::Cx;
 use leasehold_contract::EngineResult;
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::fmt::Display;
 use std::ops::Range;
 
 /// Renders the page links for a list that the engine paginates. `name` is the cursor's query parameter.
-pub(crate) fn by_cursor(cx: &Cx, name: &str, next: Option<impl Display>) -> Markup {
+pub(crate) fn by_cursor(cx: &Cx, name: &str, next: Option<impl Display>) -> Html {
     let is_later = cx.query.get(name).is_some();
     let first = cx.here.clone().without("page").without(name);
     html! {
@@ -24,7 +24,7 @@ pub(crate) fn by_cursor(cx: &Cx, name: &str, next: Option<impl Display>) -> Mark
 /// Returns the range of an in-memory list that the `page` parameter selects, and the page links.
 ///
 /// A page beyond the end gives the last one, because a live list may have shrunk.
-pub(crate) fn by_number(cx: &Cx, length: usize, size: usize) -> EngineResult<(Range<usize>, Markup)> {
+pub(crate) fn by_number(cx: &Cx, length: usize, size: usize) -> EngineResult<(Range<usize>, Html)> {
     let last = length.div_ceil(size).max(1);
     let page = cx.query.parse::<usize>("page")?.unwrap_or(1).clamp(1, last);
     let shown = (page - 1) * size..length.min(page * size);

@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use leasehold_access::{Denial, Scope};
 use leasehold_contract::EngineError;
 use leasehold_core::error::ValidationKind;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Returns the cause and the remedy of an error as a sentence, without its code.
 pub(crate) fn sentence(error: &EngineError) -> String {
@@ -19,7 +19,7 @@ pub(crate) fn sentence(error: &EngineError) -> String {
 }
 
 /// Renders a line inside a card: a warning, or a fact about what is shown.
-pub(crate) fn notice(tone: Tone, text: Markup) -> Markup {
+pub(crate) fn notice(tone: Tone, text: Html) -> Html {
     let name = match tone {
         Tone::Bad => "failed",
         Tone::Late => "warning",
@@ -30,13 +30,13 @@ pub(crate) fn notice(tone: Tone, text: Markup) -> Markup {
 }
 
 /// Renders an error in place of data that could not be read.
-pub(crate) fn failed(error: &EngineError) -> Markup {
+pub(crate) fn failed(error: &EngineError) -> Html {
     let is_denied = Denial::of(error).is_some();
     notice(if is_denied { Tone::Idle } else { Tone::Late }, html! { (sentence(error)) })
 }
 
 /// Renders a notice in place of data that needs another scope: `To see payloads, you need the scope payloads.`
-pub(crate) fn needs(things: &str, scope: Scope) -> Markup {
+pub(crate) fn needs(things: &str, scope: Scope) -> Html {
     notice(Tone::Idle, html! { "To see " (things) ", you need the scope " code { (scope.name()) } "." })
 }
 

@@ -5,7 +5,7 @@ use super::controls::hidden;
 use super::mark::icon;
 use crate::context::Cx;
 use crate::links::Link;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// The maximum number of entries that a page reads in order to filter them.
 pub(crate) const FILTERED_MAX: u32 = 1000;
@@ -31,7 +31,7 @@ impl WordFilter {
 }
 
 /// Renders the field above a list. `by` names the texts that it searches.
-pub(crate) fn field(cx: &Cx, list: &Link, by: &str) -> Markup {
+pub(crate) fn field(cx: &Cx, list: &Link, by: &str) -> Html {
     html! {
         form.terms role="search" aria-label="This list" action=(list.path()) {
             (icon("filter")) (hidden(list))
@@ -42,7 +42,7 @@ pub(crate) fn field(cx: &Cx, list: &Link, by: &str) -> Markup {
 }
 
 /// Renders the empty state for a filter that matches no row. `has_pages` is true if other pages were not searched.
-pub(crate) fn nothing(list: &Link, has_pages: bool) -> Markup {
+pub(crate) fn nothing(list: &Link, has_pages: bool) -> Html {
     let text = if has_pages { "Nothing matches in the range searched." } else { "Nothing matches." };
     empty(text, html! { a.link href=(list) { "Clear the filter" } })
 }

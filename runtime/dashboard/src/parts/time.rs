@@ -8,13 +8,13 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use leasehold_core::steps::NEVER;
 use leasehold_core::time::{Rfc3339, TimestampMs};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 const WHOLE: &str = "%Y-%m-%d %H:%M:%S %Z";
 
 fn written(at: TimestampMs, zone: &TimeZone, format: &str) -> String {
     let limit = if at.0 < 0 { Timestamp::MIN } else { Timestamp::MAX };
-    Timestamp::from_millisecond(at.0).unwrap_or(limit).to_zoned(zone.clone()).strftime(format).to_string()
+    Timestamp::from_millisecond(at.0).unwrap_or(limit).to_zoned_datetime(zone.clone()).strftime(format).to_string()
 }
 
 impl Cx {
@@ -24,7 +24,7 @@ impl Cx {
     }
 
     /// Shows the distance from now, for lists: `3 s ago`, `in 3 min`.
-    pub fn ago(&self, at: TimestampMs) -> Markup {
+    pub fn ago(&self, at: TimestampMs) -> Html {
         let text = match (at.since(self.now), self.now.since(at)) {
             (0..1000, 0..1000) => "just now".to_owned(),
             (0, past) => format!("{} ago", rough(past)),
@@ -34,21 +34,21 @@ impl Cx {
     }
 
     /// Shows the minute, with the date unless it is today: `14:24`, `5 Jan 14:24`.
-    pub fn minute(&self, at: TimestampMs) -> Markup {
+    pub fn minute(&self, at: TimestampMs) -> Html {
         self.dated(at, "%H:%M")
     }
 
     /// Shows the second, for details: `13:41:07`.
-    pub fn exact(&self, at: TimestampMs) -> Markup {
+    pub fn exact(&self, at: TimestampMs) -> Html {
         self.dated(at, "%H:%M:%S")
     }
 
     /// Shows the millisecond: `13:41:43.710`.
-    pub fn precise(&self, at: TimestampMs) -> Markup {
+    pub fn precise(&self, at: TimestampMs) -> Html {
         self.dated(at, "%H:%M:%S%.3f")
     }
 
-    fn dated(&self, at: TimestampMs, time: &str) -> Markup {
+    fn dated(&self, at: TimestampMs, time: &str) -> Html {
         self.time(at, &self.dated_text(at, time))
     }
 
@@ -65,7 +65,7 @@ impl Cx {
         self.format(at, &format!("{date}{time}"))
     }
 
-    fn time(&self, at: TimestampMs, text: &str) -> Markup {
+    fn time(&self, at: TimestampMs, text: &str) -> Html {
         if at >= NEVER {
             return html! { "never" };
         }

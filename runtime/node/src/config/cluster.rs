@@ -53,7 +53,7 @@ fn read_listen<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Sock
 
 #[expect(clippy::ref_option, reason = "serde passes the field by reference")]
 fn write_listen<S: Serializer>(listen: &Option<SocketAddr>, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str(&listen.map(|address| address.to_string()).unwrap_or_default())
+    serializer.serialize_str(&listen.map_or_default(|address| address.to_string()))
 }
 
 impl Cluster {

@@ -51,7 +51,7 @@ fn finding(report: &FileReport, config: &PartitionConfig) -> Finding {
                 }
                 _ => format!("schema version {}", report.known_version),
             };
-            let set_up = report.partitions.map(|stored| format!(", {}", counts(stored))).unwrap_or_default();
+            let set_up = report.partitions.map_or_default(|stored| format!(", {}", counts(stored)));
             Finding::ok("store", format!("{shown}: {version}{set_up}, {owner}"))
         }
     }

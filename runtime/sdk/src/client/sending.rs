@@ -171,7 +171,7 @@ impl Unsent {
         // Copy the argument and the options into the message.
         let request = *child.into_request(target.codec()).map_err(EngineError::invalid_input)?;
         let bytes = request.size();
-        let payload = request.payload.as_ref().map(|json| json.bytes().clone()).unwrap_or_default();
+        let payload = request.payload.as_ref().map_or_default(|json| json.bytes().clone());
         message.ask = verb != Verb::Tell;
         message.payload = request.payload;
         message.policy = request.policy;

@@ -92,7 +92,7 @@ impl Encoder<'_> {
 
     /// Sends the queued uploads.
     pub(crate) async fn flush(&mut self) -> EngineResult<()> {
-        let queue = self.queue.as_mut().map(std::mem::take).unwrap_or_default();
+        let queue = self.queue.as_mut().map_or_default(std::mem::take);
         let mut uploads = Vec::new();
         for Large { store, name, data } in &queue {
             uploads.push(notes::put(*store, self.owner, name, data.clone()));

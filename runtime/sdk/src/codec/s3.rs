@@ -3,7 +3,7 @@
 use super::envelope::{BoxError, Store};
 use bytes::Bytes;
 use leasehold_client::{Client, Method, Request};
-use leasehold_core::time::{Rfc3339, TimestampMs};
+use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 use parking_lot::RwLock;
 use rusty_s3::actions::ListObjectsV2;
@@ -99,8 +99,9 @@ impl Store for S3 {
             let xml = self.send(Method::GET, action.sign(REQUEST_TIME).as_str(), None).await?;
             let page = ListObjectsV2::parse_response(std::str::from_utf8(&xml)?)?;
             for object in page.contents {
-                let time: Rfc3339 = serde_json::from_value(object.last_modified.into())?;
-                found.extend(object.key.strip_prefix(&prefix).map(|name| (name.to_owned(), time.0)));
+                let modified = object.last_modified.ok_or("the store has listed an object without its time")?;
+                let time = TimestampMs(modified.as_millisecond());
+                found.extend(object.key.strip_prefix(&prefix).map(|name| (name.to_owned(), time)));
             }
             let Some(token) = page.next_continuation_token.filter(|token| !token.is_empty()) else { return Ok(found) };
             action.with_continuation_token(token);

@@ -18,7 +18,7 @@ pub(super) struct Drawn {
 impl Drawn {
     /// Starts with the JSON object of defaults that an earlier run has stored in the journal, if any.
     pub fn new(journalled: Option<&[u8]>) -> Self {
-        Self { members: journalled.map(members).unwrap_or_default(), has_grown: false }
+        Self { members: journalled.map_or_default(members), has_grown: false }
     }
 
     /// Finds the generated defaults, and applies those of an earlier run.
@@ -30,7 +30,7 @@ impl Drawn {
         if first == second && self.members.is_empty() {
             return Ok(None);
         }
-        let stored = stored.state.as_ref().map(|json| members(json.bytes())).unwrap_or_default();
+        let stored = stored.state.as_ref().map_or_default(|json| members(json.bytes()));
 
         // Compare values instead of text, because two equal hash maps may be written in different orders.
         let value = |json: &str| serde_json::from_str::<Value>(json).ok();

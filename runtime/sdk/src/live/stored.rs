@@ -135,7 +135,7 @@ impl<A: LiveActor> LiveContext<A> {
                 migrate: |from, state| A::migrate(from, state).map_err(|error| error.to_string()),
             },
             has_codec: codec.is_some(),
-            codec: codec.map(|codec| codec.0.clone()).unwrap_or_default(),
+            codec: codec.map_or_default(|codec| codec.0.clone()),
         };
         // These checks precede the load, because a second load would fence out the first.
         if self.inputs.has_state() {

@@ -34,7 +34,7 @@ impl KeySeed {
 
     /// Returns the key of a step. `forgotten_results` counts the results of this step that replays have discarded.
     fn key(&self, name: &str, forgotten_results: u64) -> String {
-        let digest = self.digest.get_or_init(|| self.payload.as_deref().map(unkeyed_digest).unwrap_or_default());
+        let digest = self.digest.get_or_init(|| self.payload.as_deref().map_or_default(unkeyed_digest));
         uuid_of(&format!("{}\n{digest}\n{forgotten_results}\n{name}", self.seed))
     }
 }

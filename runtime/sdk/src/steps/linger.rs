@@ -65,7 +65,7 @@ pub(super) async fn linger(run: &Shared, poller: &mut Poller) {
 async fn store(run: &Shared, mut entries: Vec<NewEntry>) -> EngineResult<()> {
     // An entry may already be stored: its write succeeded, the response was lost, and the retry was refused because of
     // the cancellation. Skip such entries, because a step with two results would be undone twice.
-    let mut after = Some(run.state().journal.length).filter(|_| !entries.is_empty());
+    let mut after = (!entries.is_empty()).then(|| run.state().journal.length);
     while let Some(known) = after {
         let page = run.context.plain.list_steps(known).await?;
         entries.retain(|new| !page.items.iter().any(|stored| (stored.kind, &stored.name) == (new.kind, &new.name)));

@@ -115,7 +115,7 @@ impl Declaring {
                         tracing::info!(owner = set.owner, outcome = %answer.outcome, "declared the worker's schedules");
                     }
 
-                    let known = last.as_ref().map(|last| warnings(&set.owner, last)).unwrap_or_default();
+                    let known = last.as_ref().map_or_default(|last| warnings(&set.owner, last));
                     log_warnings(warnings(&set.owner, &answer).iter().filter(|warning| !known.contains(warning)));
                     *last = Some(answer);
                 }

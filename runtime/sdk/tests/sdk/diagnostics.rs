@@ -8,13 +8,21 @@ use std::process::Command;
 
 const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/mistakes/handlers.rs");
 
+/// Returns the folders of all that Cargo has built. Each is `build/PACKAGE/HASH/out`, as is that of this program.
+fn output_folders() -> Vec<PathBuf> {
+    let children = |folder: &Path| fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let program = std::env::current_exe().unwrap();
+    let units = children(program.ancestors().nth(4).unwrap()).flat_map(|package| children(&package));
+    units.map(|unit| unit.join("out")).filter(|out| out.is_dir()).collect()
+}
+
 /// Cargo keeps one library for each set of features. This returns the newest that has the feature `engine`.
-fn sdk_library(deps: &Path) -> PathBuf {
-    let libraries = fs::read_dir(deps).unwrap().filter_map(|entry| {
-        let path = entry.unwrap().path();
-        let hash = path.file_name()?.to_str()?.strip_prefix("libleasehold_sdk-")?.strip_suffix(".rlib")?;
-        let sources = fs::read_to_string(deps.join(format!("leasehold_sdk-{hash}.d"))).ok()?;
-        sources.contains("actor_handler.rs").then_some(path)
+fn sdk_library(folders: &[PathBuf]) -> PathBuf {
+    let libraries = folders.iter().filter_map(|out| {
+        let name = format!("leasehold_sdk-{}", out.parent()?.file_name()?.display());
+        let sources = fs::read_to_string(out.join(format!("{name}.d"))).ok()?;
+        let library = out.join(format!("lib{name}.rmeta"));
+        (sources.contains("actor_handler.rs") && library.with_extension("rlib").exists()).then_some(library)
     });
     libraries.max_by_key(|path| path.metadata().unwrap().modified().unwrap()).expect("Cargo has built the SDK")
 }
@@ -28,13 +36,12 @@ fn text_of(diagnostic: &Value) -> String {
 }
 
 fn errors_by_line() -> BTreeMap<u64, String> {
-    let program = std::env::current_exe().unwrap();
-    let deps = program.parent().unwrap();
+    let folders = output_folders();
     let out_dir = tempfile::tempdir().unwrap();
     let output = Command::new(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()))
         .args([SOURCE, "--edition=2024", "--crate-type=lib", "--emit=metadata", "--error-format=json", "-Awarnings"])
-        .arg(format!("-Ldependency={}", deps.display()))
-        .arg(format!("--extern=leasehold_sdk={}", sdk_library(deps).display()))
+        .args(folders.iter().map(|out| format!("-Ldependency={}", out.display())))
+        .arg(format!("--extern=leasehold_sdk={}", sdk_library(&folders).display()))
         .arg(format!("--out-dir={}", out_dir.path().display()))
         .output()
         .unwrap();

@@ -115,7 +115,7 @@ pub(super) fn describe(endpoint: &Endpoint, operation: &mut Value) {
     if let Some(needs) = endpoint.needs() {
         // The details of a row describe its Rust types, which need not be its JSON.
         let row = endpoint.row().filter(|row| !row.has_own_json);
-        let details = row.map(|row| row.details.replace('\n', "")).unwrap_or_default();
+        let details = row.map_or_default(|row| row.details.replace('\n', ""));
         let restriction = endpoint.namespace_restriction().unwrap_or_default();
         operation["description"] = format!("{details} {needs} {restriction}").trim().into();
         operation["x-scopes"] = endpoint.scopes().into_iter().map(Scope::name).collect();

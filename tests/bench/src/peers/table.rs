@@ -90,7 +90,7 @@ impl Row<'_> {
             }
         };
         let ratios: Vec<_> = [self.default].into_iter().chain(self.tuned).map(ratio).collect();
-        let tuned = self.tuned.map(value).unwrap_or_default();
+        let tuned = self.tuned.map_or_default(value);
         format!(
             "{} | {tuned} | {} {} | {} |",
             value(self.default),

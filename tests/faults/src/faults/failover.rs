@@ -8,7 +8,7 @@ use super::{Case, Scene, nothing};
 use crate::Fallible;
 use crate::rig::site::{Class, Store};
 use leasehold_services::{RedisConfig, ValkeyCluster};
-use rand::Rng;
+use rand::RngExt;
 use std::time::Duration;
 
 /// All of them.

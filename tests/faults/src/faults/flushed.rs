@@ -7,7 +7,7 @@ use super::{Case, Scene, nothing};
 use crate::Fallible;
 use crate::rig::site::Class;
 use leasehold_services::Flavour;
-use rand::Rng;
+use rand::RngExt;
 
 /// All of them.
 pub const CASES: &[Case] = &[

@@ -7,7 +7,7 @@ use super::spec::{DEFAULT_LEASE, NODE_LEASE};
 use super::{Case, Scene, nothing};
 use crate::Fallible;
 use crate::rig::site::Store;
-use rand::Rng;
+use rand::RngExt;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use std::time::Duration;
 

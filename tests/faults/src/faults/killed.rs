@@ -8,7 +8,7 @@ use super::{Case, Scene, nothing};
 use crate::Fallible;
 use crate::rig::site::Class;
 use leasehold_services::Flavour;
-use rand::Rng;
+use rand::RngExt;
 
 /// With `appendfsync everysec` a server that finds its last synchronisation
 /// still under way answers before it has written to its file, for two seconds

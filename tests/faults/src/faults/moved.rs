@@ -8,7 +8,7 @@ use super::server::{Running, Server};
 use super::{Case, Scene, nothing};
 use crate::Fallible;
 use leasehold_services::{Postgres, PostgresConfig};
-use rand::Rng;
+use rand::RngExt;
 
 /// The cases of this module.
 pub const CASES: &[Case] = &[Case {

@@ -10,7 +10,7 @@ use crate::rig::nodes::{self, Seat};
 use crate::rig::site::Store;
 use crate::rig::time;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rustix::process::Signal;
 use std::path::Path;
 use std::sync::Arc;

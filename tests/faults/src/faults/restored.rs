@@ -15,7 +15,7 @@ use super::{Case, Scene, nothing};
 use crate::Fallible;
 use crate::rig::site::Class;
 use leasehold_services::Flavour;
-use rand::Rng;
+use rand::RngExt;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;

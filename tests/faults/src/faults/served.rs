@@ -6,7 +6,7 @@ use super::play::Play;
 use super::{Case, Scene, nothing, spec};
 use crate::Fallible;
 use crate::rig::site::Store;
-use rand::Rng;
+use rand::RngExt;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;

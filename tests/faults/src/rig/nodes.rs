@@ -133,7 +133,7 @@ impl Seat {
         while self.running().is_ok() {
             patience.wait_for("a node to end").await?;
         }
-        let log = self.process.take().map(|process| process.log()).unwrap_or_default();
+        let log = self.process.take().map_or_default(|process| process.log());
         self.past_log.push_str(&log);
         let failure = log.lines().find(|line| line.starts_with("error: ") || line.contains("panicked at"));
         let is_cut_short = signal == Signal::TERM && !log.lines().any(|line| line.ends_with(" stopped"));
@@ -165,7 +165,7 @@ impl Seat {
 
     /// Returns the output of all its processes.
     pub fn log(&self) -> String {
-        self.past_log.clone() + &self.process.as_ref().map(Program::log).unwrap_or_default()
+        self.past_log.clone() + &self.process.as_ref().map_or_default(Program::log)
     }
 }
 

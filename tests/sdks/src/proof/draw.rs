@@ -2,7 +2,7 @@
 
 use super::program::{BATCH, Body, Choice, Cue, Fault, LIMIT_MS, Line, Program};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// The names after which a program gets only plain steps, so that each stays cheap.
 const NAMES_MAX: usize = 12;

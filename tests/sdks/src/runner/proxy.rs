@@ -21,7 +21,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use leasehold_client::core::handle::BackendTag;
 use leasehold_client::wire::exchange::{self, Completion};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 use std::collections::HashSet;
 use std::error::Error;

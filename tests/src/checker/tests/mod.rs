@@ -134,7 +134,7 @@ fn turn(entries: &[&[i64]]) -> (Vec<i64>, Report) {
     let mut pages = Pages::new(Rule::EventOrder, "entries", i64::clone);
     let mut rest = entries.iter();
     while pages.more() {
-        pages.add(Ok(rest.next().map(|page| page.to_vec()).unwrap_or_default()), &mut report);
+        pages.add(Ok(rest.next().map_or_default(|page| page.to_vec())), &mut report);
     }
     (pages.into_all(), report)
 }

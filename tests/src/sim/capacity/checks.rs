@@ -25,7 +25,7 @@ fn time_of_probes(plan: &Plan, timeouts: usize) -> Duration {
 /// may be stored without a holder. Its task then also waits for the lapse, which takes up to two leases.
 /// Before the first end, each node may lose one timeout to a call that was too large.
 pub fn progress(plan: &Plan, history: &History) -> Verdict {
-    let submit_every = plan.callers.map(|callers| callers.submit_every).unwrap_or_default();
+    let submit_every = plan.callers.map_or_default(|callers| callers.submit_every);
     let bound = 20 * plan.loaded_trip() + plan.work + submit_every + GATHER;
     let mut last = Duration::ZERO;
     for &end in &history.ends {

@@ -24,7 +24,7 @@ impl StreamsOracle {
         for (held, _) in reply.leases(BackendTag::Memory) {
             self.attempts.insert(held.lease.attempt_id, held.lease.attempt_index);
         }
-        let lowest = |cursor: Option<StreamCursor>| cursor.map(StreamCursor::lowest).unwrap_or_default();
+        let lowest = |cursor: Option<StreamCursor>| cursor.map_or_default(StreamCursor::lowest);
         match (call, reply) {
             // A numbered append may be taken for the repeat of another.
             (Call::AppendFrame(args), Reply::AppendFrame(outcome)) if args.sequence.is_none() => {

@@ -38,7 +38,7 @@ pub async fn play(world: &mut World, dice: &Dice, account: &Account, has_quota: 
     let creates: Vec<_> = (0..count).map(create).collect();
     let mut waiting: BTreeMap<_, _> = creates.iter().map(|create| (create.execution_id, create.priority)).collect();
     // A node learns of a lane's work elsewhere only once a worker has asked for the lane.
-    for engine in world.cluster().map(|cluster| cluster.engines()).unwrap_or_default() {
+    for engine in world.cluster().map_or_default(|cluster| cluster.engines()) {
         world.answer(async move { engine.poll_tasks(poll(0, lane, 1)).await }).await.expect(CALM);
     }
     world

@@ -108,7 +108,7 @@ fn describe(trouble: Trouble, group: &Group, now: TimestampMs) -> Finding {
     } else {
         format!("They hold {messages}. The oldest is {address}.")
     };
-    let error = group.error.as_ref().map(|error| format!(" Last error: {error}")).unwrap_or_default();
+    let error = group.error.as_ref().map_or_default(|error| format!(" Last error: {error}"));
 
     // Builds the finding for paused mailboxes. `options` go into the command that resumes several at once.
     let paused = |severity, summary, options: &[&str]| {
@@ -144,7 +144,7 @@ fn describe(trouble: Trouble, group: &Group, now: TimestampMs) -> Finding {
                     format!("{held} The first message in each is {kind} ({state}). `{skip}` cancels them.{error}");
                 (format!("{which} have been stuck for up to {age}."), detail)
             };
-            let front = oldest.front().map(|id| id.plain()).unwrap_or_default();
+            let front = oldest.front().map_or_default(|id| id.plain());
             finding("mailbox_stuck", Severity::Warning, summary, detail, &["explain", &front])
         }
     };

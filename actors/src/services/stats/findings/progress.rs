@@ -53,7 +53,7 @@ pub(crate) fn store_times(engine: &EngineHandle) -> [(&'static str, u64); 2] {
 pub(crate) fn here(engine: &EngineHandle, args: &ListFindings) -> Progress {
     let unserved = &engine.env.workers.unserved;
     let (call, ms) = store_times(engine).into_iter().max_by_key(|(_, ms)| *ms).unwrap_or_default();
-    let node = engine.env.cluster.as_ref().map(|cluster| format!(" of node {}", cluster.label())).unwrap_or_default();
+    let node = engine.env.cluster.as_ref().map_or_default(|cluster| format!(" of node {}", cluster.label()));
     let mut ready = waits::here(engine, args);
     // Work behind a full limit may still be queued, and only the store knows the limit's room.
     ready.retain(|(class, _)| class.cause == Cause::Queued && class.limits.is_empty());

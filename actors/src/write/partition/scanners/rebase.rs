@@ -120,7 +120,7 @@ impl State {
 
         let moment = self.moment();
         let mut pending =
-            self.scanners.rebasing.sweep.as_mut().map(|sweep| std::mem::take(&mut sweep.pending)).unwrap_or_default();
+            self.scanners.rebasing.sweep.as_mut().map_or_default(|sweep| std::mem::take(&mut sweep.pending));
         // Keep the executions that still wait for records. `want` requests a load, and returns true, if one is missing.
         pending.retain(|id| self.want(&[RecordKey::Execution(*id)]) || !self.rebase(*id, &moment));
 

@@ -123,7 +123,7 @@ async fn published_tables_take_updates_and_deletes() {
 }
 
 #[tokio::test]
-async fn a_session_with_a_stale_statement_is_replaced() {
+async fn a_stale_statement_is_prepared_again_in_its_session() {
     let place = TestSchema::fresh();
     let mut engine = Engine::at(&place).await;
     engine.created([1]).await;
@@ -131,16 +131,16 @@ async fn a_session_with_a_stale_statement_is_replaced() {
     by_hand(&place, "ALTER TABLE lanes ALTER lane TYPE varchar COLLATE \"C\"").await;
     let connects = engine.store.stats().connects;
     assert_eq!(engine.store.list_lanes(None, 10).await.unwrap(), lanes);
-    assert_eq!(engine.store.stats().connects, connects + 1);
+    assert_eq!(engine.store.stats().connects, connects);
 
     // A trigger takes the session's statements away, as a pooler's reset does.
     let reset = "CREATE FUNCTION forget() RETURNS trigger LANGUAGE plpgsql AS \
         $$ BEGIN EXECUTE 'DEALLOCATE ALL'; RETURN NULL; END $$; \
         CREATE TRIGGER forget AFTER UPDATE ON heads EXECUTE FUNCTION forget()";
     by_hand(&place, reset).await;
-    engine.created([1]).await;
-    assert!(busy(create(&mut engine).await).contains("26000"));
-    engine.created([1]).await;
+    for _ in 0..3 {
+        engine.created([1]).await;
+    }
 }
 
 #[tokio::test]

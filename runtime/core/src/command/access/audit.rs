@@ -132,7 +132,7 @@ impl PartitionRule for TrimAudit {
 }
 
 fn range(view: &mut View<'_>) -> AuditRange {
-    view.named::<AuditRange>(&AuditRange::only_key()).map(|range| *range).unwrap_or_default()
+    view.named::<AuditRange>(&AuditRange::only_key()).map_or_default(|range| *range)
 }
 
 /// Sets the timer that runs the next trim.

@@ -22,8 +22,8 @@ pub(crate) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
     let changes: Vec<_> = view.staged().filter(|change| may_change_entries(change)).cloned().collect();
     for change in &changes {
         let [old, new] = versions(change);
-        let before = old.map(TagEntry::stored).unwrap_or_default();
-        let after = new.map(TagEntry::required).unwrap_or_default();
+        let before = old.map_or_default(TagEntry::stored);
+        let after = new.map_or_default(TagEntry::required);
         if let Some(new) = new.filter(|_| !after.is_empty()) {
             mark(view, new)?;
         }
@@ -129,7 +129,7 @@ impl PartitionRule for RepairTagEntry {
         let view = &mut view.view;
         let key = self.entry.key();
         // `place.1` is the id of the entry's execution.
-        let entries = view.find_execution(self.entry.place.1).as_deref().map(TagEntry::stored).unwrap_or_default();
+        let entries = view.find_execution(self.entry.place.1).as_deref().map_or_default(TagEntry::stored);
         let expected = entries.iter().find(|entry| entry.key() == key).map(record);
 
         let differs = view.get(&key) != expected;

@@ -58,7 +58,7 @@ pub(crate) fn read(view: &mut View<'_>, ended: &Execution, now: TimestampMs) -> 
 
 /// Replaces the saved hold or start date.
 pub(crate) fn write(view: &mut View<'_>, next: &mut Execution, beneath: Option<Beneath>) -> Result<(), EngineError> {
-    let mut extensions = next.extras.get().map(|extras| extras.extensions.clone()).unwrap_or_default();
+    let mut extensions = next.extras.get().map_or_default(|extras| extras.extensions.clone());
     // Even a member may have the extension, if it joined its flow after it finished.
     extensions.remove::<Beneath>();
     match (member(view, next), beneath) {

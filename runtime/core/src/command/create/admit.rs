@@ -78,7 +78,7 @@ impl ExecutionRule for Admit {
     }
 
     fn further_keys(&self) -> Vec<RecordKey> {
-        self.create.as_ref().map(ExecutionRule::further_keys).unwrap_or_default()
+        self.create.as_ref().map_or_default(ExecutionRule::further_keys)
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<AdmitOutcome, Rejection> {

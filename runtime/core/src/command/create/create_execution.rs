@@ -490,8 +490,7 @@ impl CreateExecution {
         let requirements: CapabilitySet = policy
             .as_ref()
             .and_then(|policy| policy.routing_requirements.as_ref())
-            .map(|routing| routing.required_capabilities.clone())
-            .unwrap_or_default();
+            .map_or_default(|routing| routing.required_capabilities.clone());
         let park = if delay_until.is_some() { Park::Until(DelayReason::Requested) } else { Park::Eligible };
 
         let mut execution = Execution {

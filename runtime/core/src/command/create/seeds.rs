@@ -68,7 +68,7 @@ fn of_creator(creator: &Execution) -> Result<Seed, EngineError> {
 
 /// Adds the kind, the mailbox and the payload to an origin.
 fn with_content(origin: Seed, create: &CreateExecution) -> Result<Seed, EngineError> {
-    let (name, key) = create.mailbox()?.map(|mailbox| (mailbox.name, mailbox.key)).unwrap_or_default();
+    let (name, key) = create.mailbox()?.map_or_default(|mailbox| (mailbox.name, mailbox.key));
 
     // A payload that starts with `MARK` was encoded by a codec, and is left out. A codec salts its envelopes and
     // digests with a lease or a parent's id, and both change after a restore.

@@ -33,7 +33,7 @@ fn store_with_timer(
 ) -> Result<(), EngineError> {
     let key = cancel.key();
     // The timer is named after the record's key, so that the next cancellation can find and replace it.
-    let timer_name = key.kept().map(|(_, name)| name).unwrap_or_default();
+    let timer_name = key.kept().map_or_default(|(_, name)| name);
     if let Some(old) = view.named::<GroupCancel>(&key) {
         view.cancel_timer(old.kept_until, &timer_name);
     }

@@ -59,7 +59,7 @@ impl SpendBudget {
         let limit = if is_stopped { 0 } else { amount_in(&budget.terms.hard_limits, dimension) };
 
         // Waiting helps if the execution's needs would fit without the reservations of other executions.
-        let mut needs = self.execution_id.map(|id| reservations::sum(records, budget_id, id)).unwrap_or_default();
+        let mut needs = self.execution_id.map_or_default(|id| reservations::sum(records, budget_id, id));
         add(&mut needs, &self.amounts);
         let budget = &*records.budget(budget_id);
         let fits_alone = |name: &String| budget.fits(name, budget.used(name), amount_in(&needs, name));

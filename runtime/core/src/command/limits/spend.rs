@@ -125,7 +125,7 @@ impl SpendBudget {
         }
         check_dimensions(records.budget(id), &self.amounts)?;
         // A settlement within the amounts that it had reserved is not a breach.
-        let breach = self.find_breach(records, &held.map(|held| held.amounts.clone()).unwrap_or_default());
+        let breach = self.find_breach(records, &held.map_or_default(|held| held.amounts.clone()));
         if let Some(breach) = &breach {
             self.breach(records, breach)?;
         }

@@ -21,7 +21,7 @@ impl PartitionRule for NoteLoss {
         let view = &mut view.view;
         let key = self.lost.key();
         // Name the timer after the counter. `kept` returns the kind and name under which a record is stored.
-        let timer_name = key.kept().map(|(_, name)| name).unwrap_or_default();
+        let timer_name = key.kept().map_or_default(|(_, name)| name);
 
         // Add this loss to the counter, or start a new counter.
         let mut loss = Loss { last: self.lost.clone(), count: 1, extensions: Extensions::default() };

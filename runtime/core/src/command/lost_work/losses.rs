@@ -37,7 +37,7 @@ pub(crate) fn note_create(
     at: TimestampMs,
 ) -> Result<(), EngineError> {
     let namespace = names.map(|(namespace, _)| namespace.clone());
-    let kind = names.map(|(_, kind)| fitted(kind, KIND_BYTES_MAX)).unwrap_or_default();
+    let kind = names.map_or_default(|(_, kind)| fitted(kind, KIND_BYTES_MAX));
     send(view, Lost { cause: LossCause::Create, namespace, kind, execution_id, reason: error.to_string(), at })
 }
 

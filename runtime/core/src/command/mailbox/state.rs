@@ -56,7 +56,7 @@ impl Mailbox {
         }
 
         let schema = schema.or(old.as_ref().map(|old| old.schema)).unwrap_or(1);
-        let mut extensions = old.map(|old| old.extensions.clone()).unwrap_or_default();
+        let mut extensions = old.map_or_default(|old| old.extensions.clone());
         extensions.set(&StateChangedAt(now))?;
         view.put_named(ActorState { address, version: version.as_u128(), schema, json: json.clone(), extensions });
         self.has_state = true;

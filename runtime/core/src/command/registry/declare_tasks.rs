@@ -51,7 +51,7 @@ impl PartitionRule for DeclareTasks {
             let key = new.key();
             // Name the timer after the declaration. `kept` returns the kind and name under which a record is
             // stored.
-            let timer_name = key.kept().map(|(_, timer_name)| timer_name).unwrap_or_default();
+            let timer_name = key.kept().map_or_default(|(_, timer_name)| timer_name);
 
             let is_same = |old: &DeclaredTask| old.task == new.task && old.extensions == new.extensions;
             match view.named::<DeclaredTask>(&key) {

@@ -40,7 +40,7 @@ const PAYLOAD_MASK: u128 = u64::MAX as u128;
 
 /// Returns the high 64 bits of an identity: a digest of the child's kind, mailbox and payload form.
 fn target_bits(wanted: &CreateExecution, form: Form) -> Result<u128, EngineError> {
-    let (name, key) = wanted.mailbox()?.map(|mailbox| (mailbox.name, mailbox.key)).unwrap_or_default();
+    let (name, key) = wanted.mailbox()?.map_or_default(|mailbox| (mailbox.name, mailbox.key));
     let form = (form != Form::Empty).then_some(form as u8);
     Ok(digest(&[wanted.execution_kind.as_bytes(), name.as_bytes(), key.as_bytes(), form.as_slice()]).as_u128()
         & !PAYLOAD_MASK)

@@ -153,7 +153,7 @@ impl Review {
         let resumed = ancestor.resumed.iter().find(|(_, child)| child.seq == spawn).map(|(name, _)| name);
         let name = ancestor.steps.get(&spawn).map(|step| &step.name).or(resumed);
         let failure = name.and_then(|name| ancestor.failures.get(name));
-        let later = failure.map(|seq| ancestor.steps_after(*seq, u64::MAX)).unwrap_or_default();
+        let later = failure.map_or_default(|seq| ancestor.steps_after(*seq, u64::MAX));
 
         let clause = if !reversed.is_empty() {
             format!("which has reversed {}", listed(&reversed))

@@ -46,7 +46,7 @@ pub fn effects(change: &Change, list: &mut Vec<Effect>) {
 impl Execution {
     /// Returns its admission state with its limits.
     pub fn admission(&self) -> AdmissionState {
-        self.extras.get().map(|extras| extras.gate).unwrap_or_default()
+        self.extras.get().map_or_default(|extras| extras.gate)
     }
 
     /// Returns the budgets that it is attached to.

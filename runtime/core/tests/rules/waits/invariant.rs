@@ -170,7 +170,7 @@ fn waits_and_execution_agree() {
         ("a suspension is open exactly while suspended", |_, w| w.current = None),
         ("a suspension pauses the current attempt", |_, w| current(w).attempt_index = AttemptIndex(4)),
         ("a paused attempt names its suspension", |e, _| {
-            Arc::make_mut(e.attempt.as_mut().unwrap()).suspension_id = None
+            Arc::make_mut(e.attempt.as_mut().unwrap()).suspension_id = None;
         }),
         ("the state vector says what the suspension waits for", |_, w| {
             current(w).reason = SuspensionReason::ManualPause;

@@ -49,7 +49,7 @@ pub(super) fn exact(ms: u64) -> String {
 }
 
 /// Renders the fields that decide how a key may vote on approvals. `key` is `None` for a new key.
-fn person_fields(key: Option<&ApiKeyView>) -> Markup {
+fn person_fields(key: Option<&ApiKeyView>) -> Html {
     let groups = joined(key.iter().flat_map(|key| &key.groups));
     let holders = html! {
         option value="program" { "A program" }
@@ -64,7 +64,7 @@ fn person_fields(key: Option<&ApiKeyView>) -> Markup {
 }
 
 /// Renders the fields that limit a key which is confined to one namespace. `key` is `None` for a new key.
-fn tenant_fields(key: Option<&ApiKeyView>) -> Markup {
+fn tenant_fields(key: Option<&ApiKeyView>) -> Html {
     let [lanes, budgets, quota, priority, retention] = key.map_or_else(Default::default, |key| {
         let retention = joined(key.max_retention_ms.map(exact));
         [joined(&key.lanes), joined(&key.budget_ids), joined(key.quota_policy_id), joined(key.max_priority), retention]
@@ -116,7 +116,7 @@ pub(super) async fn create(cx: &Cx) -> Answer {
     issued(cx, &cx.engine.create_api_key(args).await?)
 }
 
-fn facts(cx: &Cx, key: &ApiKeyView) -> Markup {
+fn facts(cx: &Cx, key: &ApiKeyView) -> Html {
     html! {
         dl.facts {
             dt { "Role" } dd { (role(key)) span.faint { " · " (key.scopes) } }

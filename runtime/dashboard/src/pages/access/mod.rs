@@ -45,7 +45,7 @@ const ROWS: u32 = 50;
 const SOON_MS: u64 = 7 * 86_400_000;
 
 /// Renders the Keys or Audit tab. A permission error fails the whole page, and any other error is shown in the card.
-fn framed(cx: &Cx, is_audit: bool, content: EngineResult<Markup>) -> Answer {
+fn framed(cx: &Cx, is_audit: bool, content: EngineResult<Html>) -> Answer {
     let content = match content {
         Err(error) if Denial::of(&error).is_some() => return Err(error),
         Err(error) => html! { section.card { (failed(&error)) } },
@@ -107,7 +107,7 @@ fn role(key: &ApiKeyView) -> &'static str {
     key.role.map_or("custom scopes", Role::name)
 }
 
-fn last_use(cx: &Cx, key: &ApiKeyView) -> Markup {
+fn last_use(cx: &Cx, key: &ApiKeyView) -> Html {
     html! {
         @match key.last_used_at {
             Some(at) if cx.now.since(at.0) < 3_600_000 => "this hour",
@@ -118,7 +118,7 @@ fn last_use(cx: &Cx, key: &ApiKeyView) -> Markup {
 }
 
 /// Renders a key's namespace, and its lanes, limits and approver groups.
-fn reach(cx: &Cx, key: &ApiKeyView) -> Markup {
+fn reach(cx: &Cx, key: &ApiKeyView) -> Html {
     let lanes: Vec<_> = key.lanes.iter().map(ToString::to_string).collect();
     html! {
         @match &key.namespace { Some(name) => (name), None => span.soft { "All namespaces" }, }
@@ -131,7 +131,7 @@ fn reach(cx: &Cx, key: &ApiKeyView) -> Markup {
     }
 }
 
-fn key_row(cx: &Cx, key: &ApiKeyView) -> Markup {
+fn key_row(cx: &Cx, key: &ApiKeyView) -> Html {
     let to = |action| cx.links.access().at(key.key_id).at(action).back_to(&cx.here);
 
     html! {
@@ -213,7 +213,7 @@ async fn audit(cx: &Cx) -> Answer {
 }
 
 /// Renders an entry. Its operation and caller link to `all`, the unfiltered audit log, with that filter added.
-fn audit_row(cx: &Cx, all: &Link, entry: &AuditView) -> Markup {
+fn audit_row(cx: &Cx, all: &Link, entry: &AuditView) -> Html {
     let call = &entry.call;
     let (name, tone, word) = match entry.outcome.as_deref() {
         Some("ok") => ("completed", Tone::Good, "done"),

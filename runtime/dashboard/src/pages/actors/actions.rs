@@ -21,7 +21,7 @@ fn passed() -> EngineError {
 }
 
 /// Renders the checkbox that a replay needs if the actor's state has changed.
-pub(crate) fn keep_steps() -> Markup {
+pub(crate) fn keep_steps() -> Html {
     checkbox("keep", "Keep finished steps even if the actor's state has changed")
 }
 

@@ -37,7 +37,7 @@ fn line(words: &[&str], name: &str, key: &str) -> String {
 }
 
 /// Renders the card of the kinds that match a search, or nothing. With a `key`, each kind links to that key's page.
-pub(super) async fn list(cx: &Cx, name: &str, key: &str) -> Markup {
+pub(super) async fn list(cx: &Cx, name: &str, key: &str) -> Html {
     let listed = match kinds(cx).await {
         Ok(listed) => listed,
         Err(error) => return card("Live actors", html! {}, failed(&error)),
@@ -59,7 +59,7 @@ pub(super) async fn list(cx: &Cx, name: &str, key: &str) -> Markup {
 }
 
 /// Renders one kind of actor. `nodes` has its count on each node, and is not empty.
-fn row(cx: &Cx, nodes: &[LiveActorCount], key: &str) -> Markup {
+fn row(cx: &Cx, nodes: &[LiveActorCount], key: &str) -> Html {
     let name = &nodes[0].name;
     html! {
         tr id={ "live-" (name) } {

@@ -114,7 +114,7 @@ async fn list(cx: &Cx) -> Answer {
                     small { @if has_pages { "sorted within this page" } @else { "by name and key" } }
                 }
                 (table("Actors", &headings, html! { @for mailbox in &listed.items { (row(cx, mailbox)) } }))
-            } @else if !live.0.is_empty() && !has_pages {
+            } @else if !is_blank(&live) && !has_pages {
                 (empty("No stored states or mailboxes.", html! {}))
             } @else if typed.is_some() {
                 (sieve::nothing(&to(is_stuck), has_pages))
@@ -143,7 +143,7 @@ async fn list(cx: &Cx) -> Answer {
     Page::new(Section::Actors, "Actors", body).every(5000).reply()
 }
 
-fn row(cx: &Cx, mailbox: &MailboxView) -> Markup {
+fn row(cx: &Cx, mailbox: &MailboxView) -> Html {
     let (symbol, tone, word) = label(mailbox);
     let next = mailbox.reminders.iter().filter_map(|reminder| Some((reminder.due_at?.0, &reminder.name))).min();
 

@@ -66,12 +66,12 @@ pub(super) async fn show(cx: &Cx) -> Answer {
 }
 
 /// Renders a button that opens the confirmation of an action, if the caller may operate.
-fn asks(cx: &Cx, mailbox: &MailboxView, text: &str, action: &str) -> Markup {
+fn asks(cx: &Cx, mailbox: &MailboxView, text: &str, action: &str) -> Html {
     html! { @if cx.may(Scope::Operate) { (ask(text, &page(cx, mailbox).at(action))) } }
 }
 
 /// Says why a message waits or has failed.
-async fn cause(cx: &Cx, id: ExecutionId) -> Markup {
+async fn cause(cx: &Cx, id: ExecutionId) -> Html {
     let read = cx.cached(&id.plain(), SHARED_MS, cx.engine.explain_execution(ExplainExecution::new(id))).await;
     let text = match &read {
         // The page of the message has the stack trace.
@@ -84,7 +84,7 @@ async fn cause(cx: &Cx, id: ExecutionId) -> Markup {
 }
 
 /// Renders the card of a mailbox that is paused or stuck.
-async fn why(cx: &Cx, mailbox: &MailboxView) -> Markup {
+async fn why(cx: &Cx, mailbox: &MailboxView) -> Html {
     let pause = mailbox.paused.as_ref();
     let Some(since) = pause.map(|pause| pause.since).or(mailbox.stuck_since) else { return html! {} };
     // The poison is the message whose failure paused the mailbox, and the front is the first message in the queue.
@@ -111,7 +111,7 @@ async fn why(cx: &Cx, mailbox: &MailboxView) -> Markup {
 }
 
 /// Renders the card of the queued messages, with the CLI command `line` below them.
-async fn messages(cx: &Cx, mailbox: &MailboxView, line: &str) -> Markup {
+async fn messages(cx: &Cx, mailbox: &MailboxView, line: &str) -> Html {
     let ids = &mailbox.messages[..mailbox.messages.len().min(MESSAGES_MAX)];
     let read = try_join_all(ids.iter().map(|id| cx.engine.read_execution_status(*id))).await;
     let body = html! {
@@ -137,7 +137,7 @@ async fn messages(cx: &Cx, mailbox: &MailboxView, line: &str) -> Markup {
     card("Mailbox", beside, body)
 }
 
-fn message(cx: &Cx, status: &ExecutionStatus) -> Markup {
+fn message(cx: &Cx, status: &ExecutionStatus) -> Html {
     let id = status.info.execution_id;
     let state = status.info.public_state;
     // The usual names of these states would be misleading for a message.
@@ -160,7 +160,7 @@ fn message(cx: &Cx, status: &ExecutionStatus) -> Markup {
     }
 }
 
-fn reminders(cx: &Cx, mailbox: &MailboxView) -> Markup {
+fn reminders(cx: &Cx, mailbox: &MailboxView) -> Html {
     if mailbox.reminders.is_empty() {
         return html! {};
     }

@@ -46,7 +46,7 @@ async fn read(cx: &Cx, mailbox: &MailboxView) -> EngineResult<Vec<FoundExecution
     Ok(own)
 }
 
-pub(super) async fn messages(cx: &Cx, mailbox: &MailboxView) -> Markup {
+pub(super) async fn messages(cx: &Cx, mailbox: &MailboxView) -> Html {
     let body = match read(cx, mailbox).await {
         Err(error) => failed(&error),
         Ok(all) if all.is_empty() => empty("No recent message was found.", html! {}),
@@ -57,7 +57,7 @@ pub(super) async fn messages(cx: &Cx, mailbox: &MailboxView) -> Markup {
     card("Last messages", more("All messages", &history(cx, mailbox)), body)
 }
 
-fn row(cx: &Cx, message: &FoundExecution) -> Markup {
+fn row(cx: &Cx, message: &FoundExecution) -> Html {
     let id = message.execution_id;
     let took = message.started_at.zip(message.ended_at).map(|(start, end)| end.0.since(start.0));
     html! {
@@ -74,7 +74,7 @@ fn row(cx: &Cx, message: &FoundExecution) -> Markup {
 }
 
 /// Says which node owns a mailbox. A viewer who is confined to one namespace may not see anything about nodes.
-pub(super) async fn owner(cx: &Cx, mailbox: &MailboxView) -> Markup {
+pub(super) async fn owner(cx: &Cx, mailbox: &MailboxView) -> Html {
     if cx.is_confined() {
         return html! {};
     }
@@ -82,7 +82,7 @@ pub(super) async fn owner(cx: &Cx, mailbox: &MailboxView) -> Markup {
 }
 
 /// Renders the sentence that names the mailbox's partition and node.
-async fn place(cx: &Cx, mailbox: &MailboxView) -> EngineResult<Markup> {
+async fn place(cx: &Cx, mailbox: &MailboxView) -> EngineResult<Html> {
     let cluster = cx.cluster().await?;
     if !cluster.is_cluster {
         return Ok(html! { "It is stored on " a.link href=(cx.links.system()) { "the only node" } "." });

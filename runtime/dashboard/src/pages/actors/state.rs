@@ -12,7 +12,7 @@ async fn stored(cx: &Cx, mailbox: &MailboxView) -> EngineResult<ActorSnapshot> {
     cx.engine.read_actor(ReadActor::new(&mailbox.name, &mailbox.key).in_namespace(mailbox.namespace.clone())).await
 }
 
-pub(super) async fn show(cx: &Cx, mailbox: &MailboxView) -> Markup {
+pub(super) async fn show(cx: &Cx, mailbox: &MailboxView) -> Html {
     if !cx.has(Scope::Payloads) {
         return card("State", html! {}, needs("the state", Scope::Payloads));
     }
@@ -53,7 +53,7 @@ async fn declared_schema(cx: &Cx, mailbox: &MailboxView) -> EngineResult<u32> {
 
 /// Renders the schema field. A new state has no default once the workers use a schema above 1, because a wrong guess
 /// would run a migration on it.
-fn schema_field(stored: Option<u32>, declared: u32) -> Markup {
+fn schema_field(stored: Option<u32>, declared: u32) -> Html {
     let value = stored.or((declared <= 1).then_some(1));
     html! {
         label.field {

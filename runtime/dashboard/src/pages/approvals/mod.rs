@@ -35,7 +35,7 @@ const SOON_MS: u64 = 3_600_000;
 /// The tags and the payload that an approver needs in order to decide.
 struct RequestDetails {
     tags: Vec<String>,
-    payload: Markup,
+    payload: Html,
 }
 
 /// Reads the tags and the payload of an approval's execution, and caches them for a minute.
@@ -117,7 +117,7 @@ async fn inbox(cx: &Cx) -> Answer {
 }
 
 /// Renders a tab for each of the first approvers. The caller's own names come first.
-fn approvers(cx: &Cx, all: &ApprovalPage, chosen: Option<&str>) -> Markup {
+fn approvers(cx: &Cx, all: &ApprovalPage, chosen: Option<&str>) -> Html {
     let mut keys: Vec<_> =
         all.items.iter().flat_map(|item| &item.waiting_for).map(String::as_str).chain(chosen).collect();
     let own: Vec<_> = cx.caller.groups().iter().map(String::as_str).chain([cx.caller.name()]).collect();
@@ -138,7 +138,7 @@ fn approvers(cx: &Cx, all: &ApprovalPage, chosen: Option<&str>) -> Markup {
 }
 
 /// Renders the handler's description of what is to be approved. It is absent for a caller who may not read payloads.
-pub(super) fn subject(item: &PendingApproval) -> Markup {
+pub(super) fn subject(item: &PendingApproval) -> Html {
     html! {
         @if let Some(text) = item.subject.as_ref().filter(|text| !text.is_empty()) {
             div.decided {
@@ -150,7 +150,7 @@ pub(super) fn subject(item: &PendingApproval) -> Markup {
 }
 
 /// Renders the card of one approval: the request, the votes so far, and the buttons.
-fn entry(cx: &Cx, item: &PendingApproval, matter: &EngineResult<Arc<RequestDetails>>) -> Markup {
+fn entry(cx: &Cx, item: &PendingApproval, matter: &EngineResult<Arc<RequestDetails>>) -> Html {
     let to = cx.links.execution(item.execution_id);
     let (tone, left) = match item.deadline_at.map(|at| at.0.since(cx.now)) {
         _ if item.needs_review => (Tone::Ask, "In review".to_owned()),

@@ -53,7 +53,7 @@ pub(crate) fn counted(item: &PendingApproval) -> usize {
 }
 
 /// Says how many votes the approval needs, and what happens at its deadline.
-pub(crate) fn terms(cx: &Cx, item: &PendingApproval) -> Markup {
+pub(crate) fn terms(cx: &Cx, item: &PendingApproval) -> Html {
     let counted = counted(item);
     let needed = counted + item.missing as usize;
     html! {
@@ -75,7 +75,7 @@ pub(crate) fn terms(cx: &Cx, item: &PendingApproval) -> Markup {
 }
 
 /// Lists the votes so far, and then those who have given none.
-pub(crate) fn votes(cx: &Cx, item: &PendingApproval) -> Markup {
+pub(crate) fn votes(cx: &Cx, item: &PendingApproval) -> Html {
     html! {
         ul.votes {
             @for vote in &item.votes {
@@ -112,7 +112,7 @@ pub(crate) enum Place {
 }
 
 /// Renders the caller's voting buttons, or the reason why the caller cannot vote.
-pub(crate) fn buttons(cx: &Cx, item: &PendingApproval, place: Place) -> Markup {
+pub(crate) fn buttons(cx: &Cx, item: &PendingApproval, place: Place) -> Html {
     let keys = own_keys(cx, item);
     let to = |answer| {
         cx.links

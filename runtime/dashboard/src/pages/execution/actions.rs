@@ -110,7 +110,7 @@ impl Action {
         cx.links.execution(subject.id).at(self.row().0)
     }
 
-    pub fn button(self, cx: &Cx, subject: &Subject) -> Markup {
+    pub fn button(self, cx: &Cx, subject: &Subject) -> Html {
         ask(self.label(), &self.link(cx, subject))
     }
 }

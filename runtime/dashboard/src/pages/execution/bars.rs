@@ -51,7 +51,7 @@ impl Ruler {
     }
 
     /// Renders the time labels above the bars, counted from `origin`.
-    pub fn axis(&self, origin: TimestampMs) -> Markup {
+    pub fn axis(&self, origin: TimestampMs) -> Html {
         let mut ticks: Vec<_> = self.scale.ticks(origin).into_iter().map(|(ms, x)| (label(ms), x)).collect();
         ticks.dedup_by(|a, b| a.0 == b.0);
 
@@ -75,7 +75,7 @@ impl Ruler {
 
     /// Renders the bars of one row. The first is always drawn, and the others only if they are wider than 2 %, which
     /// the dashes of a wait need.
-    pub fn track(&self, bars: &[Bar]) -> Markup {
+    pub fn track(&self, bars: &[Bar]) -> Html {
         let is_wide = |bar: &Bar| self.scale.position(bar.end) - self.scale.position(bar.start) > 2.0;
         html! {
             svg.track aria-hidden="true" {
@@ -96,7 +96,7 @@ impl Ruler {
     }
 
     /// Renders the background of a row: the shortened gaps and the "now" line.
-    fn ground(&self) -> Markup {
+    fn ground(&self) -> Html {
         html! {
             @for fold in self.scale.folds() {
                 rect.fold x=(share(fold.left)) width=(share(fold.width)) height="100%" {}

@@ -14,7 +14,7 @@ const SIGNALS_MAX: usize = 10;
 
 /// Renders the row that the URL's `row` parameter names. That is a step's key (see `Branch::key`), `a` followed by an
 /// attempt's index, or `w` for the last suspension.
-pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Markup {
+pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Html {
     let key = cx.query.get("row").unwrap_or_default();
     let is_it = |attempt: &&AttemptView| key.strip_prefix('a') == Some(&attempt.attempt_index.0.to_string());
     if let Some((branch, chosen)) = history.find(key) {
@@ -27,7 +27,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
 }
 
 /// Renders the card. `beside` goes next to its heading, and `below` under the list of `facts`.
-fn panel((symbol, tone, word): Look, name: &str, beside: Markup, facts: Markup, below: Markup) -> Markup {
+fn panel((symbol, tone, word): Look, name: &str, beside: Html, facts: Html, below: Html) -> Html {
     html! {
         section #chosen .card aria-label="The selected row" {
             header { (mark(symbol, tone, word)) h2.wrap { (name) } (beside) }
@@ -37,7 +37,7 @@ fn panel((symbol, tone, word): Look, name: &str, beside: Markup, facts: Markup, 
     }
 }
 
-async fn step(cx: &Cx, subject: &Subject, history: &History, branch: &Branch, step: &Step) -> Markup {
+async fn step(cx: &Cx, subject: &Subject, history: &History, branch: &Branch, step: &Step) -> Html {
     // The step is either the execution's own, or that of a child which the viewer has expanded.
     let is_own = branch.path.is_empty();
     let entry = history::entry(cx, branch.id, step.last_seq).await;
@@ -96,7 +96,7 @@ async fn step(cx: &Cx, subject: &Subject, history: &History, branch: &Branch, st
 }
 
 /// Shows the version of an attempt's worker. Attempts do not store it, so it is known only while the worker runs.
-async fn worker_version(cx: &Cx, attempt: &AttemptView) -> Markup {
+async fn worker_version(cx: &Cx, attempt: &AttemptView) -> Html {
     let workers = match cx.workers_of(None).await {
         Ok(workers) => workers,
         Err(error) => return html! { span title=(sentence(&error)) { (dash()) } },
@@ -111,7 +111,7 @@ async fn worker_version(cx: &Cx, attempt: &AttemptView) -> Markup {
     }
 }
 
-async fn attempt(cx: &Cx, subject: &Subject, attempt: &AttemptView) -> Markup {
+async fn attempt(cx: &Cx, subject: &Subject, attempt: &AttemptView) -> Html {
     let origin = match attempt.attempt_type {
         AttemptType::Initial => "first attempt",
         AttemptType::Reclaim => "after a lost lease",
@@ -138,7 +138,7 @@ async fn attempt(cx: &Cx, subject: &Subject, attempt: &AttemptView) -> Markup {
     panel(attempt_look(attempt, subject), &name, html! { small { (origin) } }, facts, below)
 }
 
-fn wait(cx: &Cx, wait: &SuspensionView) -> Markup {
+fn wait(cx: &Cx, wait: &SuspensionView) -> Html {
     let (look, name) = wait_look(wait);
     let signals = || wait.signals.iter().take(SIGNALS_MAX);
     let facts = html! {

@@ -10,7 +10,7 @@ use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 
 /// Renders the cards of the result and the payload. Also returns the payload, if the caller may see it.
-pub(super) async fn values(cx: &Cx, subject: &Subject) -> (Markup, Option<Bytes>) {
+pub(super) async fn values(cx: &Cx, subject: &Subject) -> (Html, Option<Bytes>) {
     if !cx.has(Scope::Payloads) {
         return (card("Payload", html! {}, needs("payloads", Scope::Payloads)), None);
     }
@@ -38,7 +38,7 @@ pub(super) async fn values(cx: &Cx, subject: &Subject) -> (Markup, Option<Bytes>
 }
 
 /// Renders the card "Details": the execution's lane, related work, times, retries, limits and tags.
-pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Markup {
+pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Html {
     let status = &subject.status;
     let info = &subject.status.info;
     let terms = &subject.terms;
@@ -143,7 +143,7 @@ fn retries(terms: &ExecutionTerms, history: &History) -> String {
 }
 
 /// Links an execution to its `after_failure` hooks, and a hook to the execution that failed.
-fn hook(cx: &Cx, subject: &Subject) -> Markup {
+fn hook(cx: &Cx, subject: &Subject) -> Html {
     let kind = subject.terms.policy["after_failure"]["execution_kind"].as_str();
     let failed = subject.snapshot.tags.get(HOOK_TAG).and_then(|id| ExecutionId::parse(id).ok());
     let hooks =
@@ -157,7 +157,7 @@ fn hook(cx: &Cx, subject: &Subject) -> Markup {
 }
 
 /// Renders a budget or quota. For a budget that the caller may read, it also shows the most used dimension.
-async fn limit(cx: &Cx, limit: &AttachedLimit) -> Markup {
+async fn limit(cx: &Cx, limit: &AttachedLimit) -> Html {
     let is_budget = limit.kind == "budget";
     let name = limit.name.as_ref().map_or_else(|| clipped(&limit.id), |name| html! { code { (name) } });
 
@@ -198,7 +198,7 @@ async fn limit(cx: &Cx, limit: &AttachedLimit) -> Markup {
 }
 
 /// Renders the tab "Policy". `switch` is the row of tabs.
-pub(super) fn policy(cx: &Cx, subject: &Subject, switch: Markup) -> Markup {
+pub(super) fn policy(cx: &Cx, subject: &Subject, switch: Html) -> Html {
     let terms = &subject.terms;
     let body = html! {
         dl.facts.broad {

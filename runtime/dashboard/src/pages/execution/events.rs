@@ -8,7 +8,7 @@ use leasehold_core::ids::ExecutionId;
 use serde_json::Value;
 
 /// Renders the card. `switch` is the row of tabs.
-pub(super) async fn show(cx: &Cx, subject: &Subject, switch: Markup) -> Markup {
+pub(super) async fn show(cx: &Cx, subject: &Subject, switch: Html) -> Html {
     let mut args = ListExecutionEvents::new(subject.id);
     args.cursor = cx.query.get("cursor").map(str::to_owned);
     let key = format!("{} {} {:?}", subject.id, subject.state(), args.cursor);
@@ -20,7 +20,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, switch: Markup) -> Markup {
     card("Events", switch, html! { (body) (shell(&line)) })
 }
 
-fn list(cx: &Cx, page: &ExecutionEvents) -> Markup {
+fn list(cx: &Cx, page: &ExecutionEvents) -> Html {
     // One page from the engine can have more events than the table shows. `skip` moves within that page, and `cursor`
     // moves to the next one.
     let skip = cx.query.parse::<usize>("skip").ok().flatten().unwrap_or(0).min(page.items.len());
@@ -33,7 +33,7 @@ fn list(cx: &Cx, page: &ExecutionEvents) -> Markup {
         @if let Some(at) = page.removed_until_at {
             (notice(Tone::Idle, html! { "Retention has removed the events up to " (cx.minute(at.0)) "." }))
         }
-        @if rows.0.is_empty() {
+        @if is_blank(&rows) {
             (empty(if later.is_some() { "No events in this part of the log." } else { "No events." }, html! {}))
         } @else {
             div.events { (table("Events", &["Time", "Event", "Details"], rows)) }
@@ -43,7 +43,7 @@ fn list(cx: &Cx, page: &ExecutionEvents) -> Markup {
 }
 
 /// Renders an event from its JSON form, so that new event types need no code here.
-fn row(cx: &Cx, event: &EventView) -> Markup {
+fn row(cx: &Cx, event: &EventView) -> Html {
     let notice = serde_json::json!(event.notice);
     let name = notice["type"].as_str().unwrap_or_default().replace('_', " ");
     let is_shown = |name: &str| !["type", "lease_id", "lease_epoch", "signal_id", "waitpoint_id"].contains(&name);

@@ -45,7 +45,7 @@ pub(super) fn toggled(cx: &Cx) -> BTreeSet<String> {
 }
 
 /// Returns the history, and the HTML notices that say what was omitted or could not be read.
-pub(super) async fn read(cx: &Cx, subject: &Subject) -> EngineResult<(History, Markup)> {
+pub(super) async fn read(cx: &Cx, subject: &Subject) -> EngineResult<(History, Html)> {
     let id = subject.id;
     let left_out = subject.snapshot.total_attempt_count.saturating_sub(ATTEMPTS_MAX);
     let (attempts, wait, own) = tokio::join!(

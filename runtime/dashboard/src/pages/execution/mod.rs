@@ -126,7 +126,7 @@ fn id(cx: &Cx) -> Option<ExecutionId> {
     cx.path.get("id")?.to_lowercase().parse().ok()
 }
 
-fn reason_field() -> Markup {
+fn reason_field() -> Html {
     field("Reason", "reason", "", "Optional. Stored with the execution.")
 }
 
@@ -186,7 +186,7 @@ async fn show(cx: &Cx) -> Answer {
 }
 
 /// Renders the buttons beside the title: the first three of `Action::ALL`, and a menu with the others.
-fn buttons(cx: &Cx, subject: &Subject) -> Markup {
+fn buttons(cx: &Cx, subject: &Subject) -> Html {
     let offered = |action: &Action| action.is_offered(cx, subject);
     // For other finished executions, the card that explains the outcome has the Replay button.
     let is_main = |action: &Action| {

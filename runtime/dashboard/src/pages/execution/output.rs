@@ -29,7 +29,7 @@ pub(super) fn joined(frames: &[StreamFrame]) -> EngineResult<Vec<u8>> {
     Ok(output.map(StreamFrame::bytes).collect::<EngineResult<Vec<_>>>()?.concat())
 }
 
-pub(super) async fn show(cx: &Cx, subject: &Subject, switch: Markup) -> Markup {
+pub(super) async fn show(cx: &Cx, subject: &Subject, switch: Html) -> Html {
     let body = if cx.has(Scope::Payloads) {
         stored(cx, subject).await.unwrap_or_else(|error| failed(&error))
     } else {
@@ -67,7 +67,7 @@ async fn folded(cx: &Cx, subject: &Subject, last: u32) -> EngineResult<(String, 
 }
 
 /// Renders the output so far, the attempt's summary, and the download link.
-async fn stored(cx: &Cx, subject: &Subject) -> EngineResult<Markup> {
+async fn stored(cx: &Cx, subject: &Subject) -> EngineResult<Html> {
     let id = subject.id;
     let attempt = subject.status.info.current_attempt_index.0;
     let read = folded(cx, subject, attempt);

@@ -23,7 +23,7 @@ pub(in crate::pages) fn is_unsafe(error: &EngineError) -> bool {
 }
 
 /// Renders the checkbox that overrides such a refusal.
-pub(in crate::pages) fn force_field() -> Markup {
+pub(in crate::pages) fn force_field() -> Html {
     html! {
         label.check {
             input type="checkbox" name="force" required; "Force the replay: it needs nothing that was reversed"

@@ -67,7 +67,7 @@ impl Line {
 /// A row that is ready to render: a line with bars, or a text across all columns.
 enum Drawn {
     Line(Line),
-    Remark(Tone, Markup),
+    Remark(Tone, Html),
 }
 
 struct Timeline<'a> {
@@ -81,7 +81,7 @@ struct Timeline<'a> {
 }
 
 /// Renders the card of the timeline. `switch` is the row of tabs.
-pub(super) async fn show(cx: &Cx, subject: &Subject, (history, notices): &(History, Markup), switch: Markup) -> Markup {
+pub(super) async fn show(cx: &Cx, subject: &Subject, (history, notices): &(History, Html), switch: Html) -> Html {
     let toggled = toggled(cx);
     let rows = history.rows(&toggled);
     let pages = pages(&rows);
@@ -387,7 +387,7 @@ impl Timeline<'_> {
         self.cx.here.clone().maybe("open", (!keys.is_empty()).then(|| keys.join("-")))
     }
 
-    fn row(&self, depth: usize, drawn: &Drawn, ruler: &Ruler) -> Markup {
+    fn row(&self, depth: usize, drawn: &Drawn, ruler: &Ruler) -> Html {
         let class = ["attempt", "in", "in2", "in3", "in4"][depth.min(4)];
         let line = match drawn {
             Drawn::Line(line) => line,

@@ -35,11 +35,11 @@ pub(super) struct Reason<'a> {
     blockers: &'a [Blocker],
     warnings: &'a [Blocker],
     approval: Option<&'a PendingApproval>,
-    last_error: Option<Markup>,
+    last_error: Option<Html>,
 }
 
 /// Shows the error that an open execution is retrying: that of a step, or else that of its last failed attempt.
-fn last_error(history: &History) -> Option<Markup> {
+fn last_error(history: &History) -> Option<Html> {
     let retrying = history.own.journal.latest().into_iter().filter(|step| step.is_retried() && !step.is_forgotten);
     let (what, error) = if let Some(step) = retrying.max_by_key(|step| step.seq) {
         (format!("Try {} of {}", step.try_number, step.name), step.error.clone()?)
@@ -103,7 +103,7 @@ impl<'a> Reason<'a> {
     }
 
     /// Renders the state, or the headline if the state would be misleading.
-    pub fn pill(&self, subject: &Subject) -> Markup {
+    pub fn pill(&self, subject: &Subject) -> Html {
         let cause =
             self.blockers.first().map(|first| first.cause.as_str()).filter(|cause| MISLABELLED_CAUSES.contains(cause));
         match cause.filter(|_| matches!(subject.state(), PublicState::Delayed | PublicState::WaitingChildren)) {
@@ -117,7 +117,7 @@ impl<'a> Reason<'a> {
 
     /// Renders the card. For an approval it repeats the payload, so that on a narrow screen voters see it before the
     /// buttons.
-    pub fn card(&self, cx: &Cx, subject: &Subject, payload: Option<&[u8]>) -> Markup {
+    pub fn card(&self, cx: &Cx, subject: &Subject, payload: Option<&[u8]>) -> Html {
         let first = self.blockers.first();
         let status = &subject.status;
         let deadline = subject.explanation.as_ref().ok().and_then(|explanation| explanation.deadline_at);
@@ -197,7 +197,7 @@ impl<'a> Reason<'a> {
     }
 }
 
-fn detail(cx: &Cx, blocker: &Blocker) -> Markup {
+fn detail(cx: &Cx, blocker: &Blocker) -> Html {
     // The heading has said that it waits for a message.
     let topics = blocker.detail.strip_prefix("it waits for a message on ");
     html! {
@@ -212,7 +212,7 @@ fn detail(cx: &Cx, blocker: &Blocker) -> Markup {
     }
 }
 
-fn progress(cx: &Cx, subject: &Subject) -> Markup {
+fn progress(cx: &Cx, subject: &Subject) -> Html {
     html! {
         @if let Some(progress) = &subject.status.progress {
             @if let Some(share) = progress.percent { (gauge(share.into(), 100, Tone::Run)) (share) " % " }
@@ -225,7 +225,7 @@ fn progress(cx: &Cx, subject: &Subject) -> Markup {
 }
 
 /// Returns the button or the link that does what the blocker's command does.
-fn remedy(cx: &Cx, subject: &Subject, blocker: &Blocker, is_main: bool) -> Markup {
+fn remedy(cx: &Cx, subject: &Subject, blocker: &Blocker, is_main: bool) -> Html {
     // These are the words of the command after `leasehold`.
     let words: Vec<_> = blocker.command.iter().flat_map(|line| line.split(' ').skip(1)).collect();
     let lane = &subject.status.info.lane_id;

@@ -46,7 +46,7 @@ pub(super) fn counted(verb: &str, number: u64) -> (String, Option<String>) {
 }
 
 /// Renders the field that an action needs: the new priority, or else an optional reason.
-pub(super) fn fields(action: BulkAction) -> Markup {
+pub(super) fn fields(action: BulkAction) -> Html {
     if action != BulkAction::Priority {
         return field("Reason", "reason", "", "Optional. Stored with each execution.");
     }
@@ -132,13 +132,13 @@ pub(super) async fn preview(cx: &Cx) -> Answer {
         (format!("{verb} at least {}?", plural(changed, "execution")), Some(format!("{verb} all")))
     };
     let destroys = request.action == BulkAction::Cancel;
-    let command = Some(command_line(request.action, filter)).filter(|_| !is_none);
+    let command = (!is_none).then(|| command_line(request.action, filter));
     let back = cx.links.executions().with_all(cx.query.pairs()).without("back");
     Confirm { question, body, button, destroys, command, back }.reply(cx, Section::Executions)
 }
 
 /// Renders the pattern of the error group in the filter, if the nodes still know that group.
-async fn group(cx: &Cx, filter: &BulkFilter) -> Markup {
+async fn group(cx: &Cx, filter: &BulkFilter) -> Html {
     if !filter.error.as_ref().is_some_and(|error| error.starts_with(IN_GROUP)) {
         return html! {};
     }
@@ -179,7 +179,7 @@ fn flags(filter: &BulkFilter) -> Vec<(&'static str, String)> {
 }
 
 /// Lists the conditions of a job.
-pub(in crate::pages) fn conditions(cx: &Cx, filter: &BulkFilter) -> Markup {
+pub(in crate::pages) fn conditions(cx: &Cx, filter: &BulkFilter) -> Html {
     html! {
         dl.facts {
             @for (name, value) in flags(filter) {

@@ -24,7 +24,7 @@ pub(super) fn applies(action: BulkAction, state: PublicState) -> bool {
 }
 
 /// Renders the checkbox that selects a row.
-pub(super) fn cell(row: &FoundExecution) -> Markup {
+pub(super) fn cell(row: &FoundExecution) -> Html {
     html! {
         td.box { label {
             // After Back, a browser would restore the ticks by position, although other rows may be there by then.
@@ -36,7 +36,7 @@ pub(super) fn cell(row: &FoundExecution) -> Markup {
 }
 
 /// Renders the action bar. The style sheet shows it only while a row is selected.
-pub(super) fn bar(cx: &Cx, rows: &[FoundExecution]) -> Markup {
+pub(super) fn bar(cx: &Cx, rows: &[FoundExecution]) -> Html {
     let offers =
         [(BulkAction::Priority, "Set priority…"), (BulkAction::Replay, "Replay…"), (BulkAction::Cancel, "Cancel…")];
     html! {
@@ -93,7 +93,7 @@ fn replays_field(id: ExecutionId) -> String {
 }
 
 /// Renders the fields that select an execution as the question showed it.
-fn row_fields(id: ExecutionId, replays: &str) -> Markup {
+fn row_fields(id: ExecutionId, replays: &str) -> Html {
     html! {
         input type="hidden" name="row" value=(id.plain());
         input type="hidden" name=(replays_field(id)) value=(replays);

@@ -72,7 +72,7 @@ fn terms(cx: &Cx) -> Vec<(&'static str, &'static str, &str)> {
 }
 
 /// Renders the filter field, with its chips and the values to suggest while the viewer types.
-fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>) -> Markup {
+fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>) -> Html {
     let rows = || found.iter().flat_map(|found| &found.rows);
     let kinds: BTreeSet<_> = names.kinds.iter().chain(rows().map(|row| &row.kind)).cloned().collect();
     let lanes: BTreeSet<_> = names.lanes.iter().cloned().chain(rows().map(|row| row.lane_id.to_string())).collect();
@@ -128,14 +128,7 @@ fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>)
 }
 
 /// Renders the rows, the bulk actions above them, and the links to other pages below them.
-fn matches(
-    cx: &Cx,
-    first: &Link,
-    filter: &Filter,
-    found: &Found,
-    previews: Option<&Previews>,
-    is_live: bool,
-) -> Markup {
+fn matches(cx: &Cx, first: &Link, filter: &Filter, found: &Found, previews: Option<&Previews>, is_live: bool) -> Html {
     // `is_all` is true if this page has every match. `reached` is where a search stopped before it had filled the page.
     let is_all = found.next.is_none() && filter.search.cursor.is_none();
     let reached = found.next.as_ref().and_then(|next| next.parse::<SearchCursor>().ok()).filter(|_| !found.is_full());
@@ -177,7 +170,7 @@ fn matches(
 }
 
 /// Renders an empty list, with a link that widens the search. `is_all` is false if only a part was searched.
-fn nothing(cx: &Cx, first: &Link, filter: &Filter, is_all: bool) -> Markup {
+fn nothing(cx: &Cx, first: &Link, filter: &Filter, is_all: bool) -> Html {
     let terms = terms(cx);
     let ago = cx.query.get("since").and_then(|since| leasehold_input::duration(since).ok());
     let text = match (ago, Tab::current(cx)) {
@@ -208,7 +201,7 @@ fn nothing(cx: &Cx, first: &Link, filter: &Filter, is_all: bool) -> Markup {
 }
 
 /// Renders the bulk actions that may apply to the matches, if a bulk job supports the filter.
-fn changes(cx: &Cx, first: &Link, filter: &Filter, found: &Found) -> Markup {
+fn changes(cx: &Cx, first: &Link, filter: &Filter, found: &Found) -> Html {
     use PublicState::{Expired, Failed};
     if !cx.may(Scope::Operate) {
         return html! {};

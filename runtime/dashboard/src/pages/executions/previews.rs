@@ -134,7 +134,7 @@ impl Previews {
     }
 
     /// Renders the preview of one row, or nothing for an empty payload.
-    pub fn show(&self, row: &FoundExecution) -> Markup {
+    pub fn show(&self, row: &FoundExecution) -> Html {
         html! {
             @match self.0.get(&key(row)) {
                 // The cache may still have a preview from before the erasure.

@@ -14,7 +14,7 @@ const HEADINGS: [&str; 8] = ["_Select", "Execution", "~State", "~Details", "~Lan
 const TAGS_MAX: usize = 3;
 
 /// Renders the table. Clicking a tag, a lane or a namespace adds that filter to the URL `list`.
-pub(super) fn all(cx: &Cx, list: &Link, rows: &[FoundExecution], previews: Option<&Previews>) -> Markup {
+pub(super) fn all(cx: &Cx, list: &Link, rows: &[FoundExecution], previews: Option<&Previews>) -> Html {
     // Drop the column of checkboxes if the caller cannot change executions.
     let headings = &HEADINGS[usize::from(!cx.may(Scope::Operate))..];
     let rows = html! { @for row in rows { (one(cx, list, row, previews)) } };
@@ -22,7 +22,7 @@ pub(super) fn all(cx: &Cx, list: &Link, rows: &[FoundExecution], previews: Optio
 }
 
 /// Says what the execution is waiting for, if that is more specific than its state, and when the wait ends.
-fn standing(cx: &Cx, row: &FoundExecution) -> Markup {
+fn standing(cx: &Cx, row: &FoundExecution) -> Html {
     let cause =
         row.waits_for.as_deref().and_then(Cause::parse).filter(|it| !matches!(it, Cause::Queued | Cause::Delayed));
     html! {
@@ -31,7 +31,7 @@ fn standing(cx: &Cx, row: &FoundExecution) -> Markup {
     }
 }
 
-fn one(cx: &Cx, list: &Link, row: &FoundExecution, previews: Option<&Previews>) -> Markup {
+fn one(cx: &Cx, list: &Link, row: &FoundExecution, previews: Option<&Previews>) -> Html {
     let tone = match row.state {
         PublicState::Failed | PublicState::Expired => Tone::Bad,
         state if is_end(state) => Tone::Idle,
@@ -39,7 +39,7 @@ fn one(cx: &Cx, list: &Link, row: &FoundExecution, previews: Option<&Previews>) 
     };
     let error = row.error.as_deref().and_then(|error| error.lines().next());
     let standing = standing(cx, row);
-    let preview = previews.map(|previews| previews.show(row)).filter(|preview| !preview.0.is_empty());
+    let preview = previews.map(|previews| previews.show(row)).filter(|preview| !is_blank(preview));
 
     html! {
         tr id={ "row-" (row.id) } {

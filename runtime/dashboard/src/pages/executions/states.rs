@@ -73,7 +73,7 @@ async fn counts(cx: &Cx) -> EngineResult<Option<EngineStats>> {
 }
 
 /// Renders the tabs. Each links to `list` with another state, and keeps the rest of the filter.
-pub(super) async fn show(cx: &Cx, list: &Link) -> Markup {
+pub(super) async fn show(cx: &Cx, list: &Link) -> Html {
     // The list is still useful without counts, and it reports an invalid filter itself.
     let counts = cx.shared_between_polls(Box::pin(counts(cx))).await.ok();
     let stats = counts.as_deref().and_then(Option::as_ref);

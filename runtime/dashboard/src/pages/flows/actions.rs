@@ -11,7 +11,7 @@ use leasehold_core::search::is_end;
 use leasehold_core::state::PublicState;
 use std::collections::{HashMap, HashSet};
 
-fn reason_field() -> Markup {
+fn reason_field() -> Html {
     field("Reason", "reason", "", "Optional. Stored with the members.")
 }
 

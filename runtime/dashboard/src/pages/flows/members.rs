@@ -42,7 +42,7 @@ pub(super) fn join(member: &FlowMember) -> Option<String> {
 
 /// Renders the table of members. A *stack* is a box of the graph with several similar members. If the viewer has
 /// selected one, only its members are listed.
-pub(super) fn list(cx: &Cx, flow: &Flow) -> Markup {
+pub(super) fn list(cx: &Cx, flow: &Flow) -> Html {
     let graph = &flow.graph;
     let stack = flow.member(cx, "stack").map(|at| &graph.nodes[graph.node_of[at]]);
     let mut listed: Vec<_> = match stack {
@@ -105,7 +105,7 @@ pub(super) fn list(cx: &Cx, flow: &Flow) -> Markup {
 }
 
 /// Renders the side panel for the member that the viewer has selected.
-pub(super) fn chosen(cx: &Cx, flow: &Flow) -> Markup {
+pub(super) fn chosen(cx: &Cx, flow: &Flow) -> Html {
     let Some(member) = flow.member(cx, "member").map(|at| &flow.graph.members[at]) else { return html! {} };
     let id = member.execution_id;
 

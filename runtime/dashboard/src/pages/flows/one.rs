@@ -47,7 +47,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
 }
 
 /// Renders the status card: how far the flow has come, the failure that matters most, and the Replay button.
-fn verdict(cx: &Cx, flow: &Flow) -> Markup {
+fn verdict(cx: &Cx, flow: &Flow) -> Html {
     let header = &flow.header;
     let counts = &flow.header.counts;
     let id = flow.header.flow_id.to_string();
@@ -101,7 +101,7 @@ fn verdict(cx: &Cx, flow: &Flow) -> Markup {
     }
 }
 
-fn details(cx: &Cx, header: &FlowSnapshot) -> Markup {
+fn details(cx: &Cx, header: &FlowSnapshot) -> Html {
     let facts = html! {
         dt { "Namespace" } dd.wrap { (header.namespace.as_str()) }
         dt { "Created" } dd { (cx.exact(header.created_at)) }

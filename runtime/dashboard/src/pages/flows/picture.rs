@@ -16,7 +16,7 @@ const ARROWS_MAX: usize = 2000;
 
 const LAYOUT_KEPT_MS: u64 = 3_600_000;
 
-pub(super) async fn show(cx: &Cx, flow: &Flow) -> Markup {
+pub(super) async fn show(cx: &Cx, flow: &Flow) -> Html {
     let graph = &flow.graph;
     if graph.nodes.is_empty() {
         return html! {};
@@ -114,7 +114,7 @@ fn fitted(text: &str, letters: usize) -> String {
 }
 
 /// Renders one box at a position. The page's script scrolls to the box that has `is_centre`.
-fn node(cx: &Cx, flow: &Flow, node: &Node, (x, y): (f64, f64), is_chosen: bool, is_centre: bool) -> Markup {
+fn node(cx: &Cx, flow: &Flow, node: &Node, (x, y): (f64, f64), is_chosen: bool, is_centre: bool) -> Html {
     let members = || node.members.iter().map(|at| &flow.graph.members[*at]);
     let first = &flow.graph.members[node.members[0]];
     // A stack takes the state of the member that most needs attention.

@@ -93,7 +93,7 @@ async fn list(cx: &Cx) -> Answer {
 }
 
 /// Says why the counts may be too low.
-fn count_warnings(stats: &EngineStats) -> Markup {
+fn count_warnings(stats: &EngineStats) -> Html {
     html! {
         @if !stats.missing_nodes.is_empty() {
             (notice(Tone::Late, html! {
@@ -116,12 +116,12 @@ const fn unusual(state: LaneState) -> Option<(Tone, &'static str)> {
 }
 
 /// Renders the button that pauses an active lane, or resumes any other.
-fn switch(cx: &Cx, lane: &LaneId, state: LaneState) -> Markup {
+fn switch(cx: &Cx, lane: &LaneId, state: LaneState) -> Html {
     let (text, to) = if state == LaneState::Active { ("Pause", "paused") } else { ("Resume", "active") };
     html! { @if cx.may(Scope::Operate) { (ask(text, &cx.links.lane_state(lane.as_str(), to).back_to(&cx.here))) } }
 }
 
-fn row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
+fn row(cx: &Cx, facts: &Facts, lane: &Lane) -> Html {
     let stats = &lane.stats;
     let trouble = lane.trouble.map(Trouble::label);
     let state = lane.state.map_or(Some((Tone::Idle, "State unknown")), unusual);

@@ -38,7 +38,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         found.items.iter().filter(|found| found.lane_id.as_ref() == Some(&lane)).filter_map(Trouble::of).min();
 
     // The figures at the top. Each has a label, a number that links to those executions, and a note.
-    let cell = |label, number, state, note: Markup| {
+    let cell = |label, number, state, note: Html| {
         (
             label,
             html! { a href=(cx.links.executions().with("state", state).with("lane", &lane)) { (count(number)) } },
@@ -126,7 +126,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
 }
 
 /// Renders the largest groups of errors of the last hour.
-async fn failures(cx: &Cx, lane: &LaneId) -> Markup {
+async fn failures(cx: &Cx, lane: &LaneId) -> Html {
     let mut args = ListErrors::default();
     args.namespace = cx.namespace.clone();
     args.lane_id = Some(lane.clone());
@@ -154,7 +154,7 @@ async fn failures(cx: &Cx, lane: &LaneId) -> Markup {
     card("Errors", html! { small { "last hour" } (more("All errors", &all)) }, body)
 }
 
-fn details(cx: &Cx, lane: &LaneId, about: &LaneDescription) -> Markup {
+fn details(cx: &Cx, lane: &LaneId, about: &LaneDescription) -> Html {
     let weights: Vec<_> = about.weights.iter().map(|(key, weight)| format!("{key} ×{weight}")).collect();
 
     html! {

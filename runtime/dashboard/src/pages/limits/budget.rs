@@ -36,7 +36,7 @@ fn dimensions(budget: &BudgetStatus) -> Vec<&str> {
     [spent, others].concat()
 }
 
-fn usage(budget: &BudgetStatus, dimension: &str) -> Markup {
+fn usage(budget: &BudgetStatus, dimension: &str) -> Html {
     share(
         of(&budget.usage, dimension),
         budget.hard_limits.get(dimension).copied(),
@@ -54,18 +54,18 @@ const fn label(budget: &BudgetStatus) -> Option<(&'static str, Tone, &'static st
 }
 
 /// Renders a button that opens the confirmation of an action, if the caller may change limits.
-fn asks(cx: &Cx, budget: &BudgetStatus, text: &str, action: &str) -> Markup {
+fn asks(cx: &Cx, budget: &BudgetStatus, text: &str, action: &str) -> Html {
     html! { @if may_change(cx) { (ask(text, &cx.links.budget(budget.budget_id).at(action).back_to(&cx.here))) } }
 }
 
 /// Renders the number of executions that wait for the budget, as a link.
-fn waiting(cx: &Cx, budget: &BudgetStatus) -> Markup {
+fn waiting(cx: &Cx, budget: &BudgetStatus) -> Html {
     let to = cx.links.executions().with("state", "open").with("budget", budget.budget_id);
     html! { a.late.toned[budget.waiting > 0] href=(to) { (count(budget.waiting)) } }
 }
 
 /// Renders the table of budgets for the page "Limits".
-pub(super) fn rows(cx: &Cx, budgets: &[BudgetStatus]) -> Markup {
+pub(super) fn rows(cx: &Cx, budgets: &[BudgetStatus]) -> Html {
     let rows = html! {
         @for budget in budgets {
             @let all = dimensions(budget);
@@ -118,7 +118,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             }
         }
     };
-    let amounts = if rows.0.is_empty() {
+    let amounts = if is_blank(&rows) {
         empty("This budget has no limits and no usage.", html! {})
     } else {
         table("Usage", &["Dimension", "Used", "~>Warns above", "~>Reserved", "~>Over the limit"], rows)

@@ -61,7 +61,7 @@ impl Load {
     }
 
     /// Renders one of the sums, as "at least" if some keys were not counted.
-    pub fn show(&self, sum: u64) -> Markup {
+    pub fn show(&self, sum: u64) -> Html {
         html! {
             @match &self.gap {
                 None => (count(sum)),
@@ -71,7 +71,7 @@ impl Load {
     }
 
     /// Shows a sum beside the limit that each key has for itself.
-    pub fn against(&self, sum: u64, limit: u64) -> Markup {
+    pub fn against(&self, sum: u64, limit: u64) -> Html {
         if self.is_keyless() {
             return super::share(sum, super::limited(limit), false);
         }

@@ -46,7 +46,7 @@ fn action<'a>(cx: &'a Cx, known: &[&str]) -> EngineResult<&'a str> {
 }
 
 /// Renders an amount and its limit, with a warning colour from 90 %. `is_bad` forces the colour for errors.
-fn share(used: u64, limit: Option<u64>, is_bad: bool) -> Markup {
+fn share(used: u64, limit: Option<u64>, is_bad: bool) -> Html {
     let Some(limit) = limit else { return html! { (count(used)) span.faint { " · no limit" } } };
     let tone = match u128::from(used) * 10 {
         _ if is_bad => Tone::Bad,
@@ -79,7 +79,7 @@ fn is_changed(cx: &Cx, name: &str) -> EngineResult<bool> {
 }
 
 /// Renders the field that [`number`] and [`is_changed`] read.
-fn amount(label: &str, name: &str, value: Option<u64>, hint: &str) -> Markup {
+fn amount(label: &str, name: &str, value: Option<u64>, hint: &str) -> Html {
     html! {
         label.field {
             span { (label) }

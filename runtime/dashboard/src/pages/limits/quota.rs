@@ -20,7 +20,7 @@ fn window(seconds: u64) -> String {
 }
 
 /// Shows the starts within a window. They are counted only under a rate limit, and `most` is 0 if there is none.
-fn rate(started: Markup, most: u64, seconds: u64) -> Markup {
+fn rate(started: Html, most: u64, seconds: u64) -> Html {
     html! {
         @if most == 0 {
             span.faint { "no limit" }
@@ -30,12 +30,12 @@ fn rate(started: Markup, most: u64, seconds: u64) -> Markup {
     }
 }
 
-fn total_rate(total: &QuotaTotal) -> Markup {
+fn total_rate(total: &QuotaTotal) -> Html {
     let most = total.max_requests_per_window;
     rate(share(total.in_window, limited(most), false), most, total.window_seconds)
 }
 
-fn total_card(total: &QuotaTotal) -> Markup {
+fn total_card(total: &QuotaTotal) -> Html {
     let facts = html! {
         dl.facts {
             dt { "Running" } dd { (share(total.active, limited(total.max_concurrent), false)) }
@@ -51,12 +51,12 @@ fn link(cx: &Cx, id: QuotaPolicyId, action: &str) -> Link {
 }
 
 /// Shows the number of waiting executions, as a link to the quota's open executions.
-fn waiting(cx: &Cx, quota: &QuotaStatus, load: &Load) -> Markup {
+fn waiting(cx: &Cx, quota: &QuotaStatus, load: &Load) -> Html {
     let to = cx.links.executions().with("state", "open").with("quota", quota.quota_policy_id);
     html! { a.late.toned[load.waiting > 0] href=(to) { (load.show(load.waiting)) } }
 }
 
-pub(super) fn rows(cx: &Cx, quotas: &[QuotaStatus], loads: &[Load]) -> Markup {
+pub(super) fn rows(cx: &Cx, quotas: &[QuotaStatus], loads: &[Load]) -> Html {
     let rows = html! {
         @for (quota, load) in quotas.iter().zip(loads) {
             @let (id, starts) = (quota.quota_policy_id, quota.max_requests_per_window);
@@ -165,7 +165,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     Page::new(Section::Limits, name, body).live().reply()
 }
 
-fn keys(cx: &Cx, page: &QuotaKeyPage) -> Markup {
+fn keys(cx: &Cx, page: &QuotaKeyPage) -> Html {
     let rows = html! {
         @for key in &page.items {
             @let to = |action| link(cx, key.quota_policy_id, action).with("key", &key.key);

@@ -14,7 +14,7 @@ const ACTIONS: [&str; 5] = ["update", "stop", "resume", "set-key", "unset-key"];
 const UNCHANGED: &str = "No limit was changed.";
 
 /// Renders the fields for the limits of one key: `at_once` running, and `starts` within `seconds`. 0 means no limit.
-fn terms(at_once: u64, starts: u64, seconds: u64) -> Markup {
+fn terms(at_once: u64, starts: u64, seconds: u64) -> Html {
     html! {
         (amount("Concurrency limit", "max_concurrent", limited(at_once), "Empty means no limit."))
         div.fields {
@@ -25,7 +25,7 @@ fn terms(at_once: u64, starts: u64, seconds: u64) -> Markup {
 }
 
 /// Renders the fields for the *total*: the limits on all keys of the policy together.
-fn total_terms(quota: &QuotaStatus) -> Markup {
+fn total_terms(quota: &QuotaStatus) -> Html {
     let (at_once, starts, seconds) = quota.total.as_ref().map_or((0, 0, quota.window_seconds), |total| {
         (total.max_concurrent, total.max_requests_per_window, total.window_seconds)
     });

@@ -41,7 +41,7 @@ fn doubt(cx: &Cx, facts: &Facts) -> Option<&'static str> {
 }
 
 /// Renders the row of large numbers, one for each group of states.
-pub(super) fn counts(cx: &Cx, facts: &Facts) -> Markup {
+pub(super) fn counts(cx: &Cx, facts: &Facts) -> Html {
     let total = &facts.stats.total;
     let (window, since) = window(facts);
     let list = |state| cx.links.executions().with("state", state);
@@ -109,7 +109,7 @@ pub(super) fn counts(cx: &Cx, facts: &Facts) -> Markup {
     }
 }
 
-pub(super) fn lanes(cx: &Cx, facts: &Facts) -> Markup {
+pub(super) fn lanes(cx: &Cx, facts: &Facts) -> Html {
     let shown: Vec<_> =
         facts.lanes.iter().take(LANES_SHOWN).filter(|lane| !lane.is_idle() || lane.is_stopped()).collect();
     let beside = html! {
@@ -129,7 +129,7 @@ pub(super) fn lanes(cx: &Cx, facts: &Facts) -> Markup {
     html! { section.card.lanes { header { h2 { "Lanes" } (beside) } (body) } }
 }
 
-fn lane_row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
+fn lane_row(cx: &Cx, facts: &Facts, lane: &Lane) -> Html {
     let stats = &lane.stats;
     let label = match (lane.trouble, lane.state.map(LaneState::as_str)) {
         (_, Some("paused")) => Some((Tone::Idle, "Paused")),
@@ -172,7 +172,7 @@ fn lane_row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
     }
 }
 
-pub(super) fn errors(cx: &Cx, facts: &Facts) -> Markup {
+pub(super) fn errors(cx: &Cx, facts: &Facts) -> Html {
     // The time at which counting of errors began, if that was less than an hour ago.
     let late_start =
         facts.errors.as_ref().ok().map(|page| page.known_since_at.0).filter(|at| cx.now.since(*at) < 3_600_000);
@@ -214,7 +214,7 @@ pub(super) fn errors(cx: &Cx, facts: &Facts) -> Markup {
     card("Errors", beside, body)
 }
 
-pub(super) fn approvals(cx: &Cx, facts: &Facts) -> Markup {
+pub(super) fn approvals(cx: &Cx, facts: &Facts) -> Html {
     let body = match &facts.approvals {
         Err(error) => failed(error),
         Ok(page) if page.items.is_empty() => empty("No pending approvals.", html! {}),
@@ -223,7 +223,7 @@ pub(super) fn approvals(cx: &Cx, facts: &Facts) -> Markup {
     card("Approvals", html! { small { "by deadline" } (more("All approvals", &cx.links.approvals())) }, body)
 }
 
-fn approval(cx: &Cx, item: &PendingApproval) -> Markup {
+fn approval(cx: &Cx, item: &PendingApproval) -> Html {
     let given = item.votes.iter().filter(|vote| vote.counted).count() as u64;
     let (tone, left) = match item.deadline_at.map(|at| at.0.since(cx.now)) {
         _ if item.needs_review => (Tone::Ask, "In review".to_owned()),
@@ -246,7 +246,7 @@ fn approval(cx: &Cx, item: &PendingApproval) -> Markup {
 }
 
 /// Renders the schedules that run next, or nothing if no schedule has a next run.
-pub(super) fn schedule(cx: &Cx, facts: &Facts) -> Markup {
+pub(super) fn schedule(cx: &Cx, facts: &Facts) -> Html {
     let body = match &facts.schedules {
         Err(error) => failed(error),
         Ok(page) => {

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 /// The maximum number of findings with the same code that are shown at first, so that they cannot hide the others.
 const ALIKE_MAX: usize = 5;
 
-pub(super) fn show(cx: &Cx, facts: &Facts) -> Markup {
+pub(super) fn show(cx: &Cx, facts: &Facts) -> Html {
     let mut shown = Vec::<&Finding>::new();
     let shows_all = cx.query.get("findings").is_some();
     for found in facts.found() {
@@ -42,7 +42,7 @@ fn total(facts: &Facts) -> usize {
     facts.findings.as_ref().map_or(0, |page| page.items.len() + page.omitted as usize)
 }
 
-fn row(cx: &Cx, facts: &Facts, found: &Finding) -> Markup {
+fn row(cx: &Cx, facts: &Facts, found: &Finding) -> Html {
     let (name, tone, label) = match found.severity {
         Severity::Failure => ("failed", Tone::Bad, "Failure"),
         Severity::Notice => ("suspended", Tone::Ask, "Needs a decision"),
@@ -66,7 +66,7 @@ fn row(cx: &Cx, facts: &Facts, found: &Finding) -> Markup {
 }
 
 /// Renders a summary. The engine puts the name of a lane between backticks.
-fn summary(found: &Finding) -> Markup {
+fn summary(found: &Finding) -> Html {
     let lane = found.lane_id.as_ref();
     match lane.and_then(|lane| Some((lane, found.summary.split_once(&format!("`{lane}`"))?))) {
         Some((lane, (before, after))) => html! { (before) code { (lane) } (after) },
@@ -131,7 +131,7 @@ fn remedy(cx: &Cx, found: &Finding) -> Option<(&'static str, Link)> {
 
 /// Renders an operator's buttons for a `kind_failing` finding: pause its lane, and replay the executions with its
 /// error.
-fn of_failures(cx: &Cx, facts: &Facts, found: &Finding) -> Option<Markup> {
+fn of_failures(cx: &Cx, facts: &Facts, found: &Finding) -> Option<Html> {
     let id = found.subject.as_ref().filter(|_| found.code == "kind_failing" && cx.may(Scope::Operate))?;
     let group = facts.errors.iter().flat_map(|page| &page.items).find(|group| group.id == *id)?;
     let running = facts.lanes.iter().find(|lane| Some(&lane.id) == found.lane_id.as_ref() && !lane.is_stopped());

@@ -47,7 +47,7 @@ const LANGUAGES: [Language; 4] = [
     ),
 ];
 
-pub(super) fn show(cx: &Cx, facts: &Facts) -> Markup {
+pub(super) fn show(cx: &Cx, facts: &Facts) -> Html {
     let chosen = LANGUAGES.iter().find(|language| Some(language.0) == cx.query.get("tab")).unwrap_or(&LANGUAGES[0]);
     let choices = LANGUAGES.map(|(word, name, _)| (name, cx.links.overview().with("tab", word), word == chosen.0));
 

@@ -8,7 +8,7 @@ use leasehold_core::state::PublicState;
 const POINTS_MAX: usize = 20;
 
 /// Renders the number of running executions beside the slots of the lane's workers.
-pub(crate) fn busy_slots(facts: &Facts, lane: &Lane) -> Markup {
+pub(crate) fn busy_slots(facts: &Facts, lane: &Lane) -> Html {
     let busy = in_states(&lane.stats, &[PublicState::Active]);
     html! {
         (gauge(busy, lane.slots.map_or(busy, |slots| slots.all), Tone::Run))
@@ -21,7 +21,7 @@ pub(crate) fn busy_slots(facts: &Facts, lane: &Lane) -> Markup {
 }
 
 /// Renders the completions of the last hour as a line.
-pub(crate) fn trend(facts: &Facts, lane: &Lane, tone: Tone) -> Markup {
+pub(crate) fn trend(facts: &Facts, lane: &Lane, tone: Tone) -> Html {
     let points = facts.series.iter().find_map(|all| {
         let minutes = &all.items.iter().find(|item| item.lane_id == lane.id)?.minutes;
         // The current minute is incomplete, and would look like a drop.

@@ -11,7 +11,7 @@ const HEIGHT: f64 = 138.0;
 /// The width of one minute in `viewBox` units.
 const STEP: usize = 12;
 
-pub(crate) fn show(cx: &Cx, series: &EngineResult<ThroughputSeries>) -> Markup {
+pub(crate) fn show(cx: &Cx, series: &EngineResult<ThroughputSeries>) -> Html {
     let series = match series {
         Ok(series) => series,
         Err(error) => return card("Throughput", html! {}, failed(error)),
@@ -30,7 +30,7 @@ fn rule_step(most: u64) -> u64 {
     sizes.into_iter().find(|step| step * 3 >= most).unwrap_or(most)
 }
 
-fn chart(cx: &Cx, series: &ThroughputSeries) -> Markup {
+fn chart(cx: &Cx, series: &ThroughputSeries) -> Html {
     let minutes = &series.total;
     // The number of minutes at the start for which the nodes have no counts.
     let unknown = series.unknown_minutes();

@@ -49,7 +49,7 @@ pub(super) fn line(schedule: &ScheduleView, verb: &str, more: &[&str]) -> String
     command(&[&["schedule", verb, &schedule.name, "--namespace", schedule.namespace.as_str()], more].concat())
 }
 
-pub(super) fn buttons(cx: &Cx, schedule: &ScheduleView) -> Markup {
+pub(super) fn buttons(cx: &Cx, schedule: &ScheduleView) -> Html {
     html! {
         @if cx.may(Scope::Submit) {
             (ask("Run now", &link(cx, schedule, "trigger")))

@@ -60,7 +60,7 @@ fn run_link(cx: &Cx, run: &ScheduleRun) -> Option<Link> {
 }
 
 /// Shows the state of a run, as a link to it.
-fn shown(cx: &Cx, run: &ScheduleRun, outcome: Outcome) -> Markup {
+fn shown(cx: &Cx, run: &ScheduleRun, outcome: Outcome) -> Html {
     html! {
         @match outcome.zip(run_link(cx, run)) {
             Some(((name, tone, word), to)) => a href=(to) { (mark(name, tone, "")) " " (word) },
@@ -156,7 +156,7 @@ async fn list(cx: &Cx) -> Answer {
     Page::new(Section::Schedules, "Schedules", body).every(5000).reply()
 }
 
-fn row(cx: &Cx, schedule: &ScheduleView, outcome: Outcome) -> Markup {
+fn row(cx: &Cx, schedule: &ScheduleView, outcome: Outcome) -> Html {
     html! {
         tr id={ "schedule-" (schedule.namespace) "-" (schedule.name) } {
             th.two scope="row" {

@@ -66,12 +66,12 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     Page::new(Section::Schedules, &schedule.name, body).live().reply()
 }
 
-fn upcoming(cx: &Cx, schedule: &ScheduleView, times: &[Rfc3339]) -> Markup {
+fn upcoming(cx: &Cx, schedule: &ScheduleView, times: &[Rfc3339]) -> Html {
     // If the schedule's time zone is unknown here, show the times in the viewer's zone and name that zone.
     let own = zone(schedule).and_then(|name| Some((name, jiff::tz::TimeZone::get(name).ok()?)));
     let has_seconds = times.iter().any(|at| at.0.0 % 60_000 != 0);
     let write = |at: &Rfc3339, format: &str| match (&own, Timestamp::from_millisecond(at.0.0)) {
-        (Some((_, zone)), Ok(at)) => at.to_zoned(zone.clone()).strftime(format).to_string(),
+        (Some((_, zone)), Ok(at)) => at.to_zoned_datetime(zone.clone()).strftime(format).to_string(),
         _ => cx.format(at.0, format),
     };
     let place = own.as_ref().map_or_else(|| cx.format(cx.now, "%Z"), |(name, _)| (*name).to_owned());
@@ -108,7 +108,7 @@ fn upcoming(cx: &Cx, schedule: &ScheduleView, times: &[Rfc3339]) -> Markup {
     card("Next runs", beside, body)
 }
 
-fn runs(cx: &Cx, schedule: &ScheduleView, outcomes: &[Outcome]) -> Markup {
+fn runs(cx: &Cx, schedule: &ScheduleView, outcomes: &[Outcome]) -> Html {
     if schedule.runs.is_empty() {
         return card("Last runs", html! {}, empty("The schedule has not run yet.", html! {}));
     }
@@ -137,7 +137,7 @@ fn runs(cx: &Cx, schedule: &ScheduleView, outcomes: &[Outcome]) -> Markup {
     card("Last runs", beside, table("Last runs", &["Outcome", "Scheduled for", "~Cause", "~>Created"], rows))
 }
 
-fn details(cx: &Cx, schedule: &ScheduleView) -> Markup {
+fn details(cx: &Cx, schedule: &ScheduleView) -> Html {
     let body = html! {
         dl.facts {
             dt { "Namespace" } dd { (schedule.namespace) }
@@ -170,7 +170,7 @@ fn details(cx: &Cx, schedule: &ScheduleView) -> Markup {
     card("Details", html! {}, body)
 }
 
-fn target(cx: &Cx, answer: &ScheduleAnswer) -> Markup {
+fn target(cx: &Cx, answer: &ScheduleAnswer) -> Html {
     let body = match (&answer.execution, &answer.flow) {
         _ if !cx.has(Scope::Payloads) => needs("what a schedule submits", Scope::Payloads),
         (Some(work), _) => html! {

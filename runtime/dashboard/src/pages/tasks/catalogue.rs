@@ -47,7 +47,7 @@ pub(crate) async fn methods(cx: &Cx, mailbox: &MailboxView) -> EngineResult<Vec<
 }
 
 /// Warns above the form of a task that other namespaces declare its kind too, and links to their forms.
-pub(crate) async fn other_declarations(cx: &Cx, task: &TaskEntry) -> Markup {
+pub(crate) async fn other_declarations(cx: &Cx, task: &TaskEntry) -> Html {
     const SHOWN_MAX: usize = 5;
     let all = match catalogue(cx).await {
         Ok(all) => all,

@@ -44,13 +44,13 @@ pub(crate) fn draft(cx: &Cx, task: &TaskEntry) -> Fields {
         ("in", cx.namespace.as_ref().unwrap_or(&task.namespace).to_string()),
         ("priority", task.priority.unwrap_or(0).to_string()),
         ("policy", policy.filter(|text| text != "null" && text != "{}").unwrap_or_default()),
-        ("payload", schema.map(|schema| format!("{:#}", sample(&schema, &schema, &mut room))).unwrap_or_default()),
+        ("payload", schema.map_or_default(|schema| format!("{:#}", sample(&schema, &schema, &mut room)))),
     ];
     Vec::from(fields.map(|(name, value)| (name.to_owned(), value))).into()
 }
 
 /// Renders the schema of a task below its form.
-pub(crate) fn about(task: &TaskEntry) -> Markup {
+pub(crate) fn about(task: &TaskEntry) -> Html {
     html! {
         @if let Some(schema) = &task.payload_schema {
             section.card.schema { header { h2 { "Schema of the payload" } } (json::value(schema.bytes(), None)) }

@@ -118,7 +118,7 @@ fn rate(number: u64, window_ms: u64) -> String {
     }
 }
 
-fn row(cx: &Cx, Row { stats, task }: &Row, counted: Option<&KindPage>) -> Markup {
+fn row(cx: &Cx, Row { stats, task }: &Row, counted: Option<&KindPage>) -> Html {
     let kind = &stats.kind;
     let lane = &stats.lane_id;
     let counts = stats.counts;
@@ -137,7 +137,7 @@ fn row(cx: &Cx, Row { stats, task }: &Row, counted: Option<&KindPage>) -> Markup
     };
 
     // If the counts could not be read, show a dash instead of a zero.
-    let known = |shown: Markup| if counted.is_some() { shown } else { dash() };
+    let known = |shown: Html| if counted.is_some() { shown } else { dash() };
     html! {
         tr id={ "task-" (kind.len()) "-" (kind) "-" (lane) } {
             th.two.clip.part scope="row" {

@@ -24,8 +24,10 @@ fn certificate(file: &Path) -> CertificateDer<'static> {
 async fn connect(address: &str, authorities: &[&Authority]) -> std::io::Result<TlsStream<TcpStream>> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(authorities.iter().map(|authority| certificate(&authority.certificate())));
-    let connector =
-        TlsConnector::from(Arc::new(ClientConfig::builder().with_root_certificates(roots).with_no_client_auth()));
+    #[allow(deprecated, reason = "newer rustls deprecates ring, which lacks post-quantum exchange but builds fast")]
+    let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
+    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
+    let connector = TlsConnector::from(Arc::new(builder.with_root_certificates(roots).with_no_client_auth()));
     connector.connect("localhost".try_into().unwrap(), TcpStream::connect(address).await?).await
 }
 

@@ -53,7 +53,7 @@ async fn echo(Payload(given): Payload<Value>, steps: Steps) -> Ended<Value> {
 async fn envelopes_have_the_same_bytes_in_all_sdks_and_no_byte_may_change() {
     for case in vectors()["cases"].as_array().unwrap() {
         let (folder, text) = (tempfile::tempdir().unwrap(), |name: &str| case[name].as_str().unwrap().to_owned());
-        let writer = case["key"].as_str().map(codec).unwrap_or_default().store(Folder::new(folder.path()));
+        let writer = case["key"].as_str().map_or_default(codec).store(Folder::new(folder.path()));
         let reader = codec("new").store(Folder::new(folder.path()));
         let data = Bytes::from(text("value").repeat(case["times"].as_u64().unwrap() as usize));
         let stored = writer.encode(data.clone(), text("salt").as_bytes()).await.unwrap();

@@ -2,7 +2,7 @@
 
 use super::{Deed, Errand, Mishap, Way, limits};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// The actors of a program. Few make cycles likely.
 const ACTORS: [&str; 3] = ["a", "b", "c"];

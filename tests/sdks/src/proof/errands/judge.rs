@@ -47,7 +47,7 @@ pub struct Report {
 impl fmt::Display for Visit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { errand, call, execution, attempt, start, end, .. } = self;
-        let now = self.now.map(|now| format!(", now {now}")).unwrap_or_default();
+        let now = self.now.map_or_default(|now| format!(", now {now}"));
         write!(f, "[{start}-{end} {errand}: {call}, {execution}, attempt {attempt}{now}]")
     }
 }

@@ -91,7 +91,7 @@ impl Supervisor {
             when(|| mailbox.has_subscriber() && !self.is_closing()).await;
             if clock.monotonic() < restarts.for_subscriber {
                 // A test clock must not stop at each retry of a start hook that keeps failing.
-                mailbox.set_status(Status::Waiting(Some(restarts.for_subscriber).filter(|_| !is_failing)));
+                mailbox.set_status(Status::Waiting((!is_failing).then_some(restarts.for_subscriber)));
                 clock.sleep_until(restarts.for_subscriber).await;
             }
         };
@@ -113,7 +113,7 @@ impl Supervisor {
             biased;
             () = when(|| mailbox.is_held()) => None,
             message = poll_fn(|_| mailbox.first_demand().map_or(Poll::Pending, Poll::Ready)) => Some(message),
-            () = subscriber => Some(Demand::Subscriber).filter(|_| mailbox.has_subscriber() && !self.is_closing()),
+            () = subscriber => (mailbox.has_subscriber() && !self.is_closing()).then_some(Demand::Subscriber),
             () = nobody => None,
         };
         mailbox.set_status(Status::Between);
