@@ -83,10 +83,9 @@ jobs:
           cp packed/*/*.tar.gz packed/*/*.deb packed/*/*.oci.tar files/
           cd files
           sha256sum leasehold* >SHA256SUMS
-      # Trusted publishing needs npm 11.5.1 or later, which Node 24 brings.
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
       # The binaries go first. npm skips an optional dependency that is missing, and a lock file keeps that gap.
       - name: Publish to npm
         run: |

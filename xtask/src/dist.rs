@@ -44,7 +44,7 @@ use crate::workspace::Workspace;
 const USAGE: &str = "dist [--binary PATH] [--glibc 2.N] [--musl] [--prove [NAME..]]";
 
 /// The oldest Python and Node that the SDKs support, and Mozilla's root certificates.
-const TOOLS: [&str; 5] = ["python=3.11", "pip", "wheel", "nodejs=20", "ca-certificates"];
+const TOOLS: [&str; 5] = ["python=3.11", "pip", "wheel", "nodejs=26", "ca-certificates"];
 
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Options {

@@ -20,7 +20,7 @@ pub const PYTHON: &str = "sdks/python";
 pub const TYPESCRIPT: &str = "sdks/typescript";
 
 /// The programs that stand in for an unfit Python or Node.
-const FETCHED: [&str; 3] = ["python=3.11", "pip", "nodejs>=20.19,<21"];
+const FETCHED: [&str; 3] = ["python=3.11", "pip", "nodejs=26"];
 
 /// The places of all that the checks start.
 pub struct Tools {
@@ -121,7 +121,8 @@ pub fn has_python() -> bool {
 
 /// Returns true if the machine's Node runs the SDK and comes with npm.
 pub fn has_node() -> bool {
-    passes("node", &["-e", "process.exit(process.features.require_module ? 0 : 1)"]) && passes("npm", &["--version"])
+    passes("node", &["-e", "process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)"])
+        && passes("npm", &["--version"])
 }
 
 fn pip(args: &str) -> String {

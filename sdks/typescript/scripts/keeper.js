@@ -9,7 +9,7 @@ const { outputFiles } = await build({
   format: "iife",
   globalName: "keeperRequest",
   platform: "node",
-  target: "node20",
+  target: "node26",
   write: false,
 });
 // The string goes into the middle of the thread's code, where a directive has no effect.

@@ -56,7 +56,7 @@ const UNSUPPORTED = /^((generate|stream)(Object|Image|Speech|Video)|embed|embedM
  * The stream that the library returns to your handler receives each model response only after it is stored, and omits
  * preliminary tool results. The execution's stream receives text live.
  *
- * Install `ai@7`. Without `@7`, npm may pick version 6 on Node 20.
+ * It needs version 7 of the package `ai`.
  *
  * ## Features
  *

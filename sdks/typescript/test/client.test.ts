@@ -13,7 +13,10 @@ import { engine, mock, node, serve, until, worker } from "./rig.js";
 /** A client that sends by `fetch`, and the requests that it has sent. */
 function spied(url: string) {
   const sent: { url: URL; init: RequestInit }[] = [];
-  const spy: typeof fetch = (input, init) => (sent.push({ url: new URL(input), init: init! }), fetch(input, init));
+  const spy: typeof fetch = (input, init) => {
+    sent.push({ url: new URL(input instanceof Request ? input.url : input), init: init! });
+    return fetch(input, init);
+  };
   return { client: new Client({ url, fetch: spy }), sent };
 }
 

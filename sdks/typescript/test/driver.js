@@ -2,7 +2,6 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { openSync, closeSync } from "node:fs";
-import { createInterface } from "node:readline";
 import * as leasehold from "leasehold";
 import { z } from "zod";
 import { at, callActor, methodOf, registerActor, registerOlderActor } from "./driver-actor.js";
@@ -421,11 +420,20 @@ async function serve(call) {
   }
 }
 
-createInterface({ input: process.stdin })
-  .on("line", (text) => {
-    const line = JSON.parse(text);
-    if (!("answer" in line)) return void serve(line);
-    questions.get(line.answer)(line.value);
-    questions.delete(line.answer);
+function receive(line) {
+  if (!("answer" in line)) return void serve(line);
+  questions.get(line.answer)(line.value);
+  questions.delete(line.answer);
+}
+
+// `readline` would also end a line at U+2028, which JSON allows in a string.
+let unfinished = "";
+process.stdin
+  .setEncoding("utf8")
+  .on("data", (chunk) => {
+    const lines = chunk.split("\n");
+    lines[0] = unfinished + lines[0];
+    unfinished = lines.pop();
+    for (const line of lines) receive(JSON.parse(line));
   })
   .on("close", () => process.exit(0));

@@ -70,8 +70,9 @@ function codesOf({ code, type, data }: Fields): string {
 
 function isTransient(error: Fields): boolean {
   if (/insufficient_quota/.test(codesOf(error))) return false;
-  // The body has ended in the middle.
-  if (error.statusCode === 200 && error.cause?.name === "AI_JSONParseError") return true;
+  // The body has ended in the middle. Node's `fetch` may then say only "terminated", without a code.
+  const isCut = error.cause?.name === "AI_JSONParseError" || error.cause?.message === "terminated";
+  if (error.statusCode === 200 && isCut) return true;
   return error.isRetryable ?? [error.code, error.cause?.code].some((code) => /^(E[A-Z]+$|UND_ERR_)/.test(String(code)));
 }
 

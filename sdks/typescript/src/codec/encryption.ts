@@ -1,7 +1,7 @@
 // The codec layer that encrypts values with AES-256-GCM, so that the server and its store never see them. Each value
 // records the name of its key, so keys can be rotated. It uses Web Crypto, which edge runtimes have too.
 import { fromBase64, toBase64, utf8 } from "../core/codec.js";
-import { type Layer, sha256 } from "./envelope.js";
+import { type Layer, sha256, unshared } from "./envelope.js";
 
 const NONCE_BYTES = 12;
 
@@ -13,8 +13,10 @@ function joined(head: Uint8Array, tail: Uint8Array): Uint8Array {
 }
 
 async function signer(secret: Uint8Array) {
-  const key = await crypto.subtle.importKey("raw", secret, { name: "HMAC", hash: "SHA-256" }, false, ["sign"]);
-  return async (data: Uint8Array) => new Uint8Array(await crypto.subtle.sign("HMAC", key, data));
+  const key = await crypto.subtle.importKey("raw", unshared(secret), { name: "HMAC", hash: "SHA-256" }, false, [
+    "sign",
+  ]);
+  return async (data: Uint8Array) => new Uint8Array(await crypto.subtle.sign("HMAC", key, unshared(data)));
 }
 
 /**
@@ -57,7 +59,7 @@ export function encryption({ keys, current }: { keys: Record<string, string | un
       // The nonce derives from the content, because the engine recognises a repeated value by its bytes. A nonce is
       // thus reused only for the same content, which is safe.
       const iv = (await nonceOf(joined(await sha256(salt), data))).subarray(0, NONCE_BYTES);
-      const sealed = await crypto.subtle.encrypt({ name: "AES-GCM", iv }, cipher, data);
+      const sealed = await crypto.subtle.encrypt({ name: "AES-GCM", iv }, cipher, unshared(data));
       return { data: toBase64(joined(iv, new Uint8Array(sealed))), key: current };
     },
 
@@ -76,7 +78,7 @@ export function encryption({ keys, current }: { keys: Record<string, string | un
       const name = JSON.stringify(key.slice(0, 64));
       if (!found) throw new Error(`the key ${name} is missing; add it to this program's codec`);
       try {
-        const sealed = fromBase64(data);
+        const sealed = unshared(fromBase64(data));
         // Node's decoder skips invalid characters, so without this check some changes to the value would go unnoticed.
         if (toBase64(sealed) !== data) throw new Error("the data is not canonical base64");
         const iv = sealed.subarray(0, NONCE_BYTES);

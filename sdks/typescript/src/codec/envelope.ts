@@ -78,8 +78,12 @@ const begins = (data: Uint8Array, ascii: string) =>
 /** Returns false for nearly all values that are no envelope, without a look at their whole content. */
 export const hasMark = (data: Uint8Array): boolean => begins(data, MARK);
 
+/** Returns the bytes in the form that Web Crypto takes. It refuses shared memory, so that is copied. */
+export const unshared = (bytes: Uint8Array): Uint8Array<ArrayBuffer> =>
+  bytes.buffer instanceof ArrayBuffer ? (bytes as Uint8Array<ArrayBuffer>) : new Uint8Array(bytes);
+
 export const sha256 = async (data: Uint8Array): Promise<Uint8Array> =>
-  new Uint8Array(await crypto.subtle.digest("SHA-256", data));
+  new Uint8Array(await crypto.subtle.digest("SHA-256", unshared(data)));
 
 const hexDigest = async (data: Uint8Array) =>
   Array.from(await sha256(data), (byte) => byte.toString(16).padStart(2, "0")).join("");

@@ -12,7 +12,7 @@ export const isNode = host?.getBuiltinModule !== undefined && !isEdge;
 
 /** Returns one of Node's built-in modules. Throws in a runtime without `process.getBuiltinModule`. */
 export const builtin = ((id: string) => {
-  if (!host?.getBuiltinModule) throw new LeaseholdError("A worker needs Node 20.19 or later.");
+  if (!host?.getBuiltinModule) throw new LeaseholdError("A worker needs Node 26 or later.");
   return host.getBuiltinModule(id);
 }) as NodeJS.Process["getBuiltinModule"];
 

@@ -75,18 +75,10 @@ export function nextTurn(): Promise<void> {
   return new Promise((resolve) => (isNode ? setImmediate(resolve) : resolve()));
 }
 
-export interface Deferred<T> {
-  promise: Promise<T>;
-  resolve: (value: T) => void;
-  reject: (error: unknown) => void;
-}
+export type Deferred<T> = PromiseWithResolvers<T>;
 
-/** `Promise.withResolvers`, which Node 20 lacks. */
-export function deferred<T = void>(): Deferred<T> {
-  const made = {} as Deferred<T>;
-  made.promise = new Promise<T>((resolve, reject) => ((made.resolve = resolve), (made.reject = reject)));
-  return made;
-}
+/** `Promise.withResolvers`, for a promise that has no value by default. */
+export const deferred = <T = void>(): Deferred<T> => Promise.withResolvers<T>();
 
 /**
  * Keeps the rejection of a promise that may never be awaited from ending the process. An `await` still gets the error.

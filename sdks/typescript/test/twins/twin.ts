@@ -42,7 +42,8 @@ export class Twin {
   model(name = "main") {
     const settings = { baseURL: this.url, apiKey: "none" };
     if (this.row.given.client === "compatible") return createOpenAICompatible({ name: "local", ...settings })(name);
-    return createOpenAI(settings)[this.row.api](name);
+    const openai = createOpenAI(settings);
+    return this.row.api === "chat" ? openai.chat(name) : openai.responses(name);
   }
 
   /** Makes an agent or a function durable, unless the play is plain. */
