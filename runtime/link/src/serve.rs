@@ -8,7 +8,9 @@ use crate::proof::{self, Proven, Refusal};
 use crate::respond::respond;
 use crate::settings::{self, CONNECT_LIMIT, RETRY_PAUSE};
 use crate::{Duplex, Endpoint, Handler, Incoming, shared};
+use futures::FutureExt;
 use futures::channel::oneshot;
+use futures::future::Shared;
 use leasehold_core::ids::NodeId;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
@@ -18,7 +20,6 @@ use std::mem::{self, Discriminant};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 /// The number of connections that may be waiting to authenticate. One more closes the oldest, so silent connections
@@ -48,8 +49,9 @@ impl Connections {
     /// Each request runs in a task of its own, so a handler's panic breaks only that request.
     pub async fn serve(&mut self, endpoint: Endpoint, handler: Handler) -> Infallible {
         let server = Arc::new(Server { endpoint, handler, logged: Mutex::default() });
-        // The connections see the sender being dropped.
-        let (_is_serving, ended) = watch::channel(());
+        // The connections see the sender being dropped. Tokio's `watch` would wake them in random order.
+        let (_is_serving, ended) = oneshot::channel();
+        let ended = ended.shared();
         // Dropping a sender closes its connection, unless that is proven.
         let mut unproven: VecDeque<oneshot::Sender<Infallible>> = VecDeque::new();
         loop {
@@ -104,11 +106,11 @@ impl Server {
         self: Arc<Self>,
         incoming: Incoming,
         evicted: oneshot::Receiver<Infallible>,
-        mut ended: watch::Receiver<()>,
+        ended: Shared<oneshot::Receiver<Infallible>>,
     ) {
         let is_lasting = AtomicBool::new(false);
         let closing = async {
-            while ended.changed().await.is_ok() {}
+            let Err(_sender_dropped) = ended.await;
             if is_lasting.load(Ordering::Relaxed) {
                 self.endpoint.clock.sleep(LASTING_MAX).await;
             }
