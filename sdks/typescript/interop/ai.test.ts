@@ -229,6 +229,7 @@ test("a handler without steps and a wrong option are refused", async () => {
 
 test("the manual", async () => {
   const { leasehold, client, file } = await world();
+  await client.createBudget("tokens", { limits: { tokens: 100_000 } });
   const path = join(root, "interop/generated/manual.ts");
   writeFileSync(path, /^```ts\n(.*?)^```/ms.exec(readFileSync(join(root, "../../docs/agents.md"), "utf8"))![1]!);
   vi.stubGlobal("model", shop(file).model).stubGlobal("bank", { refund: String });

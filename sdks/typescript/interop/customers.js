@@ -9,7 +9,10 @@ async function ask({ id, differs }, steps, customer) {
   const baseURL = `${process.argv[2]}/${id}/${customer}`;
   const post = async (path, body) =>
     (await fetch(baseURL + path, { method: "POST", body: JSON.stringify(body) })).text();
-  const account = tool({ inputSchema: z.object({}), execute: () => post("/tool", { key: currentStep().key() }) });
+  const account = tool({
+    inputSchema: z.object({}),
+    execute: () => post("/tool", { key: currentStep().idempotencyKey() }),
+  });
 
   const own = { model: "m", context: "shared", [differs]: customer };
   const model = createOpenAI({ baseURL, apiKey: "none" }).chat(own.model);

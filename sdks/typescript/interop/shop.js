@@ -29,7 +29,7 @@ function* respond(prompt) {
  * @param {object[][]} preludes The parts with which the first responses begin.
  */
 export function shop(file, preludes = []) {
-  const note = (text) => (appendFileSync(file, `${text} ${currentStep()?.key()}\n`), text);
+  const note = (text) => (appendFileSync(file, `${text} ${currentStep()?.idempotencyKey()}\n`), text);
   const doStream = async ({ prompt }) => {
     note("model");
     return { stream: ReadableStream.from([...(preludes.shift() ?? []), ...respond(prompt)]) };

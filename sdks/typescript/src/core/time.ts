@@ -75,7 +75,12 @@ export function nextTurn(): Promise<void> {
   return new Promise((resolve) => (isNode ? setImmediate(resolve) : resolve()));
 }
 
-export type Deferred<T> = PromiseWithResolvers<T>;
+/** `PromiseWithResolvers`, which an application with an older `lib` setting does not know. */
+export interface Deferred<T> {
+  promise: Promise<T>;
+  resolve: (value: T) => void;
+  reject: (error: unknown) => void;
+}
 
 /** `Promise.withResolvers`, for a promise that has no value by default. */
 export const deferred = <T = void>(): Deferred<T> => Promise.withResolvers<T>();
