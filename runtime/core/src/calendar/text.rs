@@ -59,6 +59,7 @@ const FIELDS: [Field; 6] = [
 ];
 // Positions in `FIELDS`.
 const DAY: usize = 3;
+const MONTH: usize = 4;
 const WEEKDAY: usize = 5;
 
 /// A parsed cron expression.
@@ -144,17 +145,32 @@ pub(super) fn plain(pasted: &str) -> String {
 
 /// Passes six fields to `croner`. Returns `None` if it rejects them.
 fn parse(fields: &[&str]) -> Option<croner::Cron> {
-    // A step from a weekday goes on to 7, which is Sunday, and stored schedules rely on that. `croner` would stop at 6.
-    let to_sunday = |item: &str| match item.split_once('/') {
-        Some((first, step)) if !first.is_empty() && !first.contains(['*', '-']) => format!("{first}-7/{step}"),
+    // A range that ends on Sunday ends at 7, unless it also begins there.
+    let weekdays = fields[WEEKDAY].replace("SUN-SUN", "0-0").replace("0-SUN", "0-0").replace("-SUN", "-7");
+    let weekdays: Vec<_> = numbered(&weekdays, WEEKDAY, 0).split(',').map(explicit_weekdays).collect();
+    let text = format!("{} {} {}", fields[..MONTH].join(" "), numbered(fields[MONTH], MONTH, 1), weekdays.join(","));
+    CronParser::builder().sloppy_ranges(true).build().parse(&text).ok()
+}
+
+/// Replaces the names in a field with numbers from `first` on. Stored schedules may have a name in places where
+/// `croner` accepts only a number, as in `*/MAR`.
+fn numbered(field: &str, index: usize, first: u32) -> String {
+    let names = FIELDS[index].words.split(' ').take(FIELDS[index].values as usize);
+    names.zip(first..).fold(field.to_owned(), |text, (name, number)| text.replace(name, &number.to_string()))
+}
+
+/// Rewrites one item of the weekday field, so that `croner` gives it the meaning that stored schedules rely on.
+fn explicit_weekdays(item: &str) -> String {
+    // `5#2L` means the last Friday. `croner` would refuse it.
+    let item = match item.split_once('#') {
+        Some((days, week)) if week.ends_with('L') => format!("{days}#L"),
         _ => item.to_owned(),
     };
-    let weekdays: Vec<_> = fields[WEEKDAY].split(',').map(to_sunday).collect();
-    let text = format!("{} {}", fields[..WEEKDAY].join(" "), weekdays.join(","));
-
-    // `croner` reads a SUN that ends a range as 7, which turns a range from Sunday into the whole week.
-    let text = text.replace("SUN-SUN", "0-0").replace("0-SUN", "0-0");
-    CronParser::builder().sloppy_ranges(true).build().parse(&text).ok()
+    // `5/2` continues to 7, which is Sunday. `croner` would stop at 6.
+    match item.split_once('/') {
+        Some((first, step)) if !first.is_empty() && !first.contains(['*', '-']) => format!("{first}-7/{step}"),
+        _ => item,
+    }
 }
 
 /// Returns the fields that a word such as `@daily` stands for. `rest` has the words after it, which must be none.
