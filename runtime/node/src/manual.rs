@@ -9,9 +9,6 @@ mod access {}
 #[doc = include_str!("../../../docs/actors.md")]
 mod actors {}
 
-#[doc = include_str!("../../../docs/agents.md")]
-mod agents {}
-
 #[doc = include_str!("../../../docs/budgets.md")]
 mod budgets {}
 
@@ -48,26 +45,17 @@ mod recipes_dead_letters {}
 #[doc = include_str!("../../../docs/recipes/fan-out.md")]
 mod recipes_fan_out {}
 
-#[doc = include_str!("../../../docs/recipes/reminder.md")]
-mod recipes_reminder {}
-
 #[doc = include_str!("../../../docs/recipes/saga.md")]
 mod recipes_saga {}
 
 #[doc = include_str!("../../../docs/recipes/webhook.md")]
 mod recipes_webhook {}
 
-#[doc = include_str!("../../../docs/retention.md")]
-mod retention {}
-
 #[doc = include_str!("../../../docs/retries.md")]
 mod retries {}
 
 #[doc = include_str!("../../../docs/schedules.md")]
 mod schedules {}
-
-#[doc = include_str!("../../../docs/troubleshooting.md")]
-mod troubleshooting {}
 
 #[doc = include_str!("../../../docs/steps.md")]
 mod steps {}

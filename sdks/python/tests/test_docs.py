@@ -18,7 +18,7 @@ from leasehold.testing import Engine
 
 BLOCK = re.compile(r"^```python( no_run)?\n(.*?)^```", re.DOTALL | re.MULTILINE)
 PATIENCE = 180
-PLACES = "README.md", "sdks/*/README.md", "docs/**/*.md"
+PLACES = "README.md", "sdks/*/README.md", "examples/drivers/README.md", "examples/sentry/README.md", "docs/**/*.md"
 PAGES = sorted(str(path.relative_to(ROOT)) for place in PLACES for path in ROOT.glob(place))
 
 # examples/tutorial.py, test_agents.py and test_django.py run these.

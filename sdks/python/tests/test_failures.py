@@ -162,15 +162,16 @@ def test_the_manual_reports_each_failure_to_sentry_once_and_with_its_own_user(
         return 200, {}
 
     monkeypatch.setenv("SENTRY_DSN", mock_server(receive, is_raw=True).replace("//", "//key@") + "/1")
-    (middleware,) = (code for code in snippets("docs/python.md") if "sentry_sdk" in code)
+    (middleware,) = snippets("examples/sentry/README.md")
     # Other integrations would only add the time to import their libraries.
     middleware = middleware.replace("init(", "init(auto_enabling_integrations=False, ")
+    middleware = middleware.replace("Worker()", "Worker(slots=1)")
     client = Client(leasehold.url)
     for kind in "in thread", "on loop":
         client.submit_many(kind, ["ann", None])
     client.submit("hang", timeout=0.2)
 
-    program = python("work.py", work=f"from leasehold import Worker\nworker = Worker(slots=1)\n{middleware}{MONITORED}")
+    program = python("work.py", work=middleware + MONITORED)
     eventually(lambda: len(events) >= 5)
     program.process.terminate()
     assert program.end() == 0

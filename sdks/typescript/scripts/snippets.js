@@ -68,6 +68,7 @@ const pages = process.argv.slice(2);
 if (pages.length === 0) {
   rmSync(target, { recursive: true, force: true });
   const manual = readdirSync(new URL("docs", checkout), { recursive: true }).map((path) => `docs/${path}`);
-  pages.push("README.md", "sdks/typescript/README.md", ...manual.filter((path) => path.endsWith(".md")));
+  const readmes = ["", "sdks/typescript/", "examples/drivers/", "examples/sentry/"].map((path) => `${path}README.md`);
+  pages.push(...readmes, ...manual.filter((path) => path.endsWith(".md")));
 }
 for (const page of pages) if (!ELSEWHERE.includes(page)) write(page);

@@ -33,7 +33,7 @@ test.each([
 test("a trip is booked in its transactions", async () => {
   const { url, pool } = await database();
   await pool.query("CREATE TABLE trips (name text, seats int)");
-  const book = node([join(pages, "docs_typescript_md/book.js")], {
+  const book = node([join(pages, "examples_drivers_README_md/book.js")], {
     DATABASE_URL: url,
     LEASEHOLD_URL: await serve(`kind = "postgres"\npostgres.url = "${url}"`),
   });
