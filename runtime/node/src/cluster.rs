@@ -63,6 +63,14 @@ const HEARTBEAT: Duration = Duration::from_secs(2);
 /// Port 0 takes a free port. A node that listens on all interfaces advertises the local address of its route to
 /// the store. Set [`ClusterOptions::address`] to advertise another one.
 ///
+/// ```
+/// # use leasehold::NodeBuilder;
+/// # async fn example(builder: NodeBuilder) -> anyhow::Result<()> {
+/// let node = builder.cluster(leasehold::cluster::listen("0.0.0.0:7421".parse()?, None).await?).open().await?;
+/// # Ok(())
+/// # }
+/// ```
+///
 /// # Errors
 ///
 /// The address cannot be bound.

@@ -106,6 +106,15 @@ impl NodeBuilder {
     }
 
     /// On one SQLite file, with options.
+    ///
+    /// ```
+    /// # use leasehold::{Node, SqliteOptions};
+    /// # async fn example() -> anyhow::Result<()> {
+    /// let options = SqliteOptions { readers: 8, ..SqliteOptions::new("work.db") };
+    /// let node = Node::builder().sqlite_with(options).open().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[cfg(feature = "sqlite")]
     #[must_use]
     pub fn sqlite_with(mut self, options: leasehold_sqlite::SqliteOptions) -> Self {
@@ -114,6 +123,15 @@ impl NodeBuilder {
     }
 
     /// On a PostgreSQL database.
+    ///
+    /// ```
+    /// # use leasehold::{Node, PostgresOptions};
+    /// # async fn example() -> anyhow::Result<()> {
+    /// let options = PostgresOptions::new("postgres://shop@db/shop?sslmode=verify-full");
+    /// let node = Node::builder().postgres(options).open().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[cfg(feature = "postgres")]
     #[must_use]
     pub fn postgres(mut self, options: leasehold_postgres::PostgresOptions) -> Self {
@@ -122,6 +140,14 @@ impl NodeBuilder {
     }
 
     /// On a Valkey or Redis server or Cluster.
+    ///
+    /// ```
+    /// # use leasehold::{Node, RedisOptions};
+    /// # async fn example() -> anyhow::Result<()> {
+    /// let node = Node::builder().redis(RedisOptions::new("rediss://cache.example:6379")).open().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[cfg(feature = "redis")]
     #[must_use]
     pub fn redis(mut self, options: leasehold_redis::RedisOptions) -> Self {
@@ -420,32 +446,94 @@ pub struct Node {
 
 impl Node {
     /// Begins to describe a node.
+    ///
+    /// ```
+    /// # use leasehold::Node;
+    /// # async fn example() -> anyhow::Result<()> {
+    /// let node = Node::builder().sqlite("work.db").open().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn builder() -> NodeBuilder {
         NodeBuilder::default()
     }
 
     /// A client.
+    ///
+    /// ```
+    /// # use leasehold::{Node, TaskDef};
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// # async fn example(node: Node) -> anyhow::Result<()> {
+    /// node.client().submit_task(MAIL, &"ann@example.com".into()).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn client(&self) -> Client {
         Client::embedded(self.engine.clone())
     }
 
     /// A worker of this name, to be given handlers and started.
+    ///
+    /// ```
+    /// # use leasehold::{Node, TaskDef};
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// # async fn example(node: Node) -> anyhow::Result<()> {
+    /// node.worker("mailer").slots(8).task(MAIL, async |to: String| println!("mailing {to}")).start().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn worker(&self, name: impl AsRef<str>) -> WorkerBuilder {
         WorkerBuilder::embedded(self.engine.clone()).worker_id(name)
     }
 
     /// Begins to register a [`LiveActor`](crate::LiveActor). Add its methods, and then call `start`.
+    ///
+    /// ```
+    /// # use leasehold::{HookError, Live, LiveActor, LiveContext, Method, Node};
+    /// # #[derive(Default)] struct Room { lines: Vec<String> }
+    /// # impl LiveActor for Room {
+    /// #     const NAME: &str = "room";
+    /// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+    /// # }
+    /// # const SAY: Method<Room, String> = Method::new("say");
+    /// # async fn example(node: Node) -> anyhow::Result<()> {
+    /// async fn say(me: &mut Live<Room>, text: String) -> anyhow::Result<()> {
+    ///     me.lines.push(text);
+    ///     Ok(())
+    /// }
+    ///
+    /// node.live_actor::<Room>().method(SAY, say).start()?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn live_actor<A: crate::LiveActor>(&self) -> LiveActorBuilder<A> {
         LiveActorBuilder::new(self.engine.clone())
     }
 
     /// Tells the node that a transaction with a submit has committed, so that the task starts immediately. Without this
     /// call, the node finds the task within two seconds.
+    ///
+    /// ```
+    /// # use leasehold::Node;
+    /// # async fn example(node: Node, transaction: sqlx::PgTransaction<'_>) -> anyhow::Result<()> {
+    /// transaction.commit().await?;
+    /// node.announce();
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn announce(&self) {
         self.engine.announce();
     }
 
     /// The engine, for every operation there is.
+    ///
+    /// ```
+    /// # use leasehold::Node;
+    /// # async fn example(node: Node) -> anyhow::Result<()> {
+    /// let for_prometheus = node.engine().metrics().await;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn engine(&self) -> &EngineHandle {
         &self.engine
     }
@@ -463,6 +551,14 @@ impl Node {
     /// owner can read it. An existing file is never overwritten. When a server first starts from the copy, it logs the
     /// names of all valid API keys, because a restore brings back revoked ones.
     ///
+    /// ```
+    /// # use leasehold::Node;
+    /// # async fn example(node: Node) -> anyhow::Result<()> {
+    /// node.backup("/backups/monday.db").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     ///
     /// `invalid_input` on another store; `transport` when the target exists or
@@ -474,6 +570,14 @@ impl Node {
 
     /// Returns the same copy as [`Self::backup`] in a file without a name, to be
     /// sent elsewhere.
+    ///
+    /// ```
+    /// # use leasehold::Node;
+    /// # async fn example(node: Node, upload: &mut impl std::io::Write) -> anyhow::Result<()> {
+    /// std::io::copy(&mut node.snapshot().await?, upload)?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     ///
@@ -529,6 +633,15 @@ impl Node {
     /// It does not leave the cluster, run the stop hooks of live actors or close the store. Most programs want
     /// [`Self::shutdown_gracefully`].
     ///
+    /// ```
+    /// # use leasehold::Node;
+    /// # use std::time::Duration;
+    /// # async fn example(node: Node) -> anyhow::Result<()> {
+    /// let report = node.drain(Duration::from_secs(15)).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     ///
     /// `timeout` if calls are still in progress after `grace`.
@@ -538,6 +651,14 @@ impl Node {
 
     /// Stops the node immediately and closes its store. Running tasks run again later, but live actors lose their
     /// queued messages, and their stop hooks do not run. Most programs want [`Self::shutdown_gracefully`].
+    ///
+    /// ```
+    /// # use leasehold::Node;
+    /// # async fn example(node: Node) -> anyhow::Result<()> {
+    /// node.shutdown().await;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn shutdown(&self) {
         self.engine.shutdown().await;
     }

@@ -1,7 +1,7 @@
-//! Durable tasks, workflows and actors inside your Rust program, stored in SQLite, PostgreSQL, Valkey or Redis.
+//! A distributed actor runtime with durable tasks and workflows, on SQLite, PostgreSQL, Valkey or Redis.
 //!
-//! You open a [`Node`], which runs the engine in your process. It gives you [supervised fleets](#supervised-fleets)
-//! of task handlers and [actor messaging](#actor-messaging). Several copies of your program can form a
+//! You open a [`Node`], which runs the engine in your process. It gives you [actor messaging](#actor-messaging) and
+//! [supervised fleets](#supervised-fleets) of task handlers. Several copies of your program can form a
 //! [sharded cluster](#sharded-clusters).
 //!
 //! ```toml
@@ -51,8 +51,9 @@
 //! # Actor messaging
 //!
 //! A [`LiveActor`] keeps the state of one key in memory, and runs one method at a time. Its first message starts it. It
-//! can have timers, read streams, and publish to subscribers on any node. If the state and the messages must survive a
-//! crash, use a [`DurableActor`] instead, which has the same [`Method`], `ask` and `tell`.
+//! can have timers, read streams, and publish to subscribers on any node. To keep state through a crash, put it into a
+//! [`Stored`] value. If the messages must survive too, use a [`DurableActor`], which has the same [`Method`], `ask`
+//! and `tell`.
 //!
 //! ```
 //! use leasehold::{HookError, Live, LiveActor, LiveContext, Method};

@@ -11,6 +11,13 @@ use tokio::runtime::{Builder, Runtime};
 ///
 /// `TOKIO_WORKER_THREADS` in the environment asks for another number.
 ///
+/// ```
+/// fn main() -> std::io::Result<()> {
+///     leasehold::embed::runtime()?.block_on(async { /* open your node here */ });
+///     Ok(())
+/// }
+/// ```
+///
 /// # Errors
 ///
 /// When no threads can be started.

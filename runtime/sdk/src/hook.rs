@@ -21,6 +21,14 @@ use serde_json::{Value, json};
 ///
 /// An execution that is cancelled, skipped or replaced does not start the hook. Find an execution's hook with
 /// `leasehold search --tag leasehold.after_failure=ID`, and replay the hook if it fails.
+///
+/// ```
+/// # use leasehold_sdk::{Client, Hook};
+/// # async fn example(client: Client) -> anyhow::Result<()> {
+/// client.submit_json("export", &7).after_failure(Hook::new("alert").lane("pager")).await?;
+/// # Ok(())
+/// # }
+/// ```
 #[must_use = "a hook does nothing until it is given to after_failure"]
 #[derive(Clone, Debug)]
 pub struct Hook(pub(crate) Value);

@@ -9,11 +9,33 @@ use serde::Serialize;
 
 impl TestNode {
     /// Replaces the state of an actor.
+    ///
+    /// ```
+    /// # use leasehold::DurableActor;
+    /// # use leasehold::testing::TestNode;
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # async fn example(node: TestNode) -> anyhow::Result<()> {
+    /// node.set_state(Cart::at("ann"), &Cart { items: vec!["tea".into()] }).await;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn set_state<A: DurableActor>(&self, address: Address<A>, state: &A) {
         self.set_stored(address, state, A::SCHEMA).await;
     }
 
     /// Stores a state as other code would have written it, for the test of a migration.
+    ///
+    /// ```
+    /// # use leasehold::DurableActor;
+    /// # use leasehold::testing::TestNode;
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # async fn example(node: TestNode) -> anyhow::Result<()> {
+    /// node.set_stored(Cart::at("ann"), &serde_json::json!({ "item": "tea" }), 1).await;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn set_stored<A>(&self, address: Address<A>, state: &impl Serialize, schema: u32) {
         let json =
             serde_json::to_vec(state).unwrap_or_else(|error| panic!("the state cannot be serialized as JSON: {error}"));

@@ -67,6 +67,20 @@ const KIND: &str = "test";
 /// Runs one handler on a node of its own, and returns its outcome. Sleeps take no real time.
 ///
 /// A handler that needs children, shared data or a policy takes a [`TestNode`].
+///
+/// ```
+/// # async fn example() -> anyhow::Result<()> {
+/// use leasehold::HandlerError;
+/// use leasehold::worker::{Json, Payload};
+///
+/// async fn double(Payload(number): Payload<u64>) -> Result<Json<u64>, HandlerError> {
+///     Ok(Json(number * 2))
+/// }
+///
+/// assert_eq!(leasehold::testing::run(double, &21).await.json::<u64>()?, 42);
+/// # Ok(())
+/// # }
+/// ```
 pub async fn run<Marker>(handler: impl IntoHandler<Marker>, payload: &(impl Serialize + ?Sized)) -> Outcome {
     let node = TestNode::start().await;
     let worker = node.worker(KIND).on(KIND, handler);
@@ -231,6 +245,17 @@ impl TestNode {
     }
 
     /// Waits until no handler or live actor is running, and no worker has work left. It skips no time.
+    ///
+    /// ```
+    /// # use leasehold::TaskDef;
+    /// # use leasehold::testing::TestNode;
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// # async fn example(node: TestNode) -> anyhow::Result<()> {
+    /// let task = node.client().submit_task(MAIL, &"ann@example.com".into()).await?;
+    /// node.settle().await; // your worker has now run the task
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn settle(&self) {
         self.advance(Duration::ZERO).await;
     }
@@ -240,6 +265,18 @@ impl TestNode {
     ///
     /// That includes the timers of live actors. The methods that wait for an execution skip over those instead, and an
     /// overdue timer fires once after each jump of the clock.
+    ///
+    /// ```
+    /// # use leasehold::TaskDef;
+    /// # use leasehold::testing::TestNode;
+    /// # use std::time::Duration;
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// # async fn example(node: TestNode) -> anyhow::Result<()> {
+    /// node.client().submit_task(MAIL, &"ann@example.com".into()).delay(Duration::from_hours(24)).await?;
+    /// node.advance(Duration::from_hours(25)).await;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn advance(&self, time: Duration) {
         self.skip_or_panic(Skip { by: Some(time), ..Skip::default() }).await;
     }
@@ -247,6 +284,15 @@ impl TestNode {
     /// Like [`Self::advance`], but does not stop at the timers of live actors, so days pass quickly despite a fast tick.
     ///
     /// An overdue timer fires once after each jump of the clock. The timers of tasks and workflows still fire in order.
+    ///
+    /// ```
+    /// # use leasehold::testing::TestNode;
+    /// # use std::time::Duration;
+    /// # async fn example(node: TestNode) -> anyhow::Result<()> {
+    /// node.fast_forward(Duration::from_hours(30 * 24)).await;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn fast_forward(&self, time: Duration) {
         self.skip_or_panic(Skip { by: Some(time), passes_actor_timers: true, ..Skip::default() }).await;
     }
@@ -254,6 +300,15 @@ impl TestNode {
     /// Skips time until an execution has ended and its undos have run, and returns its outcome.
     ///
     /// Panics at once if skipping time cannot end it, as when it waits for an approval.
+    ///
+    /// ```
+    /// # use leasehold::ids::ExecutionId;
+    /// # use leasehold::testing::TestNode;
+    /// # async fn example(node: TestNode, id: ExecutionId) -> anyhow::Result<()> {
+    /// assert!(node.outcome(id).await.is_success());
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn outcome(&self, id: ExecutionId) -> Outcome {
         self.skip_or_panic(Skip { until: Some(id), ..Skip::default() }).await;
         let outcome = self.client().codec(self.codec.clone()).wait(id, self.patience).await;
@@ -261,6 +316,15 @@ impl TestNode {
     }
 
     /// Acts as [`Self::outcome`], and reads the result as JSON. Panics with the reason if the execution has failed.
+    ///
+    /// ```
+    /// # use leasehold::ids::ExecutionId;
+    /// # use leasehold::testing::TestNode;
+    /// # async fn example(node: TestNode, id: ExecutionId) -> anyhow::Result<()> {
+    /// assert_eq!(node.result::<String>(id).await, "shipped");
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn result<T: DeserializeOwned>(&self, id: ExecutionId) -> T {
         let outcome = self.outcome(id).await;
         assert!(outcome.is_success(), "{}", self.explanation(id).await);

@@ -93,6 +93,17 @@ impl TestNode {
     }
 
     /// Skips time as [`Self::outcome`] does, and returns the task's output or its failure.
+    ///
+    /// ```
+    /// # use leasehold::TaskDef;
+    /// # use leasehold::testing::TestNode;
+    /// # const COUNT_WORDS: TaskDef<String, u64> = TaskDef::new("count_words");
+    /// # async fn example(node: TestNode) -> anyhow::Result<()> {
+    /// let task = node.client().submit_task(COUNT_WORDS, &"chapter-1.txt".into()).await?;
+    /// assert_eq!(node.output(&task).await?, 1200);
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn output<O: DeserializeOwned>(&self, task: &TaskHandle<O>) -> Result<O, TaskError> {
         self.skip_or_panic(Skip { until: Some(task.id()), ..Skip::default() }).await;
         task.result(self.patience).await

@@ -24,6 +24,21 @@ const REPEAT_NOTE: &str =
     " (this is the stored error of an earlier call with this idempotency key; use a new key to retry)";
 
 /// The reason why an ask has no result.
+///
+/// ```
+/// # use leasehold_sdk::{ActorHandle, AskError, DurableActor, Method};
+/// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+/// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+/// # const ADD: Method<Cart, String, usize> = Method::new("add");
+/// # async fn example(cart: ActorHandle<Cart>) -> anyhow::Result<()> {
+/// match cart.ask(ADD, "tea".into()).await {
+///     Ok(count) => println!("{count} items"),
+///     Err(AskError::Rejected { reason, .. }) => println!("the cart refused the item: {reason}"),
+///     Err(other) => return Err(other.into()),
+/// }
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum AskError {

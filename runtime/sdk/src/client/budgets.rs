@@ -117,6 +117,14 @@ impl Client {
     /// If you call this at startup, every restart overwrites the limits that an operator has changed. To keep those,
     /// call `create_budget` on [`Self::engine`]. To change only some limits, call its `update_budget`.
     ///
+    /// ```
+    /// # use leasehold_sdk::{Budget, Client};
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// client.put_budget(Budget::named("models").limit("tokens", 1_000_000).reset_cron("@monthly")).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     ///
     /// `invalid_input`, as for an invalid cron expression, or for both `reset_cron` and `reset_every`.

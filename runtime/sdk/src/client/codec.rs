@@ -16,6 +16,15 @@ use std::time::Duration;
 
 impl Client {
     /// Returns the objects that [`Self::remove_unused`] would delete now, and changes nothing.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use std::time::Duration;
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// println!("due for deletion: {:?}", client.unused(Duration::from_hours(30 * 24)).await?);
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn unused(&self, older_than: Duration) -> EngineResult<Vec<String>> {
         sweep(&*self.target, older_than, Sweep::DryRun).await
     }
@@ -32,6 +41,16 @@ impl Client {
     ///
     /// It sends at least three requests for each stored execution, and needs permission to list, get, put and
     /// delete objects.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use std::time::Duration;
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// // Run this daily, with an age above that of your oldest backup.
+    /// client.remove_unused(Duration::from_hours(30 * 24)).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn remove_unused(&self, older_than: Duration) -> EngineResult<Vec<String>> {
         sweep(&*self.target, older_than, Sweep::Remove).await
     }
@@ -41,6 +60,14 @@ impl Client {
     ///
     /// [`Self::remove_unused`] may then delete them. So call it only if no other engine needs them, and never on a
     /// copy that runs beside its original.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// println!("adopted {} objects", client.adopt_objects().await?);
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn adopt_objects(&self) -> EngineResult<u64> {
         self.target.codec().adopt(self.engine()).await
     }
@@ -55,6 +82,14 @@ impl Client {
     /// It sends at least six requests for each stored execution, one after another, so it is too slow for a large
     /// store. There, before you remove an old key, check that `reencrypt` skips nothing and that every reminder has
     /// been set again. Then let all open executions finish, and wait for your longest retention period.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// let old_key_is_needed = client.codec_usage().await?.keys.contains_key("k1");
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn codec_usage(&self) -> EngineResult<Usage> {
         self.target.codec().usage(self.engine()).await
     }
@@ -71,6 +106,15 @@ impl Client {
     ///
     /// It needs an API key with the scopes `read`, `payloads`, `operate` and `submit`. With a namespace-scoped API
     /// key, it covers only that namespace.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// let report = client.reencrypt().await?;
+    /// println!("rewrote {} states, and skipped {:?}", report.states, report.skipped);
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn reencrypt(&self) -> EngineResult<Reencrypted> {
         self.target.codec().reencrypt(self.engine()).await
     }

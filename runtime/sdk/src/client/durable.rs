@@ -57,6 +57,17 @@ pub struct Snapshot<A> {
 
 impl Client {
     /// Returns the handle of a [durable actor](crate::durable), without sending anything.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Client, DurableActor, Method};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # const ADD: Method<Cart, String, usize> = Method::new("add");
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// let count = client.durable(Cart::at("ann")).ask(ADD, "tea".into()).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn durable<A: DurableActor>(&self, address: Address<A>) -> ActorHandle<A> {
         ActorHandle { target: self.target.clone(), address, namespace: None }
     }
@@ -76,6 +87,18 @@ impl<A: DurableActor> ActorHandle<A> {
     ///
     /// If the method returns `HandlerError::permanent`, the caller gets `AskError::Rejected`, or in a workflow a
     /// `StepFailed` whose `is_rejection` is true. Messages accept the same options as tasks, except for a delay.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{ActorHandle, DurableActor, Method};
+    /// # use std::time::Duration;
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # const ADD: Method<Cart, String, usize> = Method::new("add");
+    /// # async fn example(cart: ActorHandle<Cart>) -> anyhow::Result<()> {
+    /// let count = cart.ask(ADD, "tea".into()).idempotency_key("request-7").timeout(Duration::from_secs(5)).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn ask<I: Serialize, O: DeserializeOwned + Send + 'static>(
         &self,
@@ -86,6 +109,20 @@ impl<A: DurableActor> ActorHandle<A> {
     }
 
     /// Acts as [`Self::ask`], but returns once the message is stored.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{ActorHandle, DurableActor, Method};
+    /// # use std::time::Duration;
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # const ADD: Method<Cart, String, usize> = Method::new("add");
+    /// # async fn example(cart: ActorHandle<Cart>) -> anyhow::Result<()> {
+    /// let asked = cart.submit(ADD, "tea".into()).await?;
+    /// println!("stored as {}", asked.id());
+    /// let count = asked.result(Duration::from_secs(30)).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn submit<I: Serialize, O: 'static>(
         &self,
@@ -97,6 +134,17 @@ impl<A: DurableActor> ActorHandle<A> {
 
     /// Stores a message whose result nobody awaits. By default a failure is retried for a day, and then pauses the
     /// actor.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{ActorHandle, DurableActor, Method};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # const ADD: Method<Cart, String, usize> = Method::new("add");
+    /// # async fn example(cart: ActorHandle<Cart>) -> anyhow::Result<()> {
+    /// cart.tell(ADD, "tea".into()).idempotency_key("request-7").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn tell<I: Serialize, O>(&self, method: Method<A, I, O>, argument: I) -> Sending<EngineResult<ExecutionId>> {
         let unsent = self.unsent(Verb::Tell, method, argument);
@@ -104,12 +152,35 @@ impl<A: DurableActor> ActorHandle<A> {
     }
 
     /// Returns the stored state, or the default. It needs no worker, and waits for no message.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{ActorHandle, DurableActor};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # async fn example(cart: ActorHandle<Cart>) -> anyhow::Result<()> {
+    /// println!("{:?}", cart.state().await?.items);
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn state(&self) -> EngineResult<A> {
         self.decode(self.target.engine().read_actor(self.reading()).await?).await
     }
 
     /// Yields the present state, and then later ones. It may skip states, but never the latest, and it reconnects after
     /// an outage.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{ActorHandle, DurableActor};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # async fn example(cart: ActorHandle<Cart>) -> anyhow::Result<()> {
+    /// let mut changes = cart.watch().await?;
+    /// while let Some(snapshot) = changes.next().await {
+    ///     println!("{:?}", snapshot?.state.items);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn watch(&self) -> EngineResult<Feed<Snapshot<A>>> {
         // The stream's state is the handle, the engine's feed, and the version that was yielded last.
         let start = (self.clone(), self.open().await?, None);

@@ -8,6 +8,14 @@ use std::time::Duration;
 impl Client {
     /// Returns the control of the fleets on all nodes. It needs an embedded node: with a client of a server, each call
     /// fails with `invalid_input`.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// client.fleets().pause("mailer").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn fleets(&self) -> Fleets {
         Fleets(self.local().map(|engine| FleetControl::new((**engine).clone())))
     }

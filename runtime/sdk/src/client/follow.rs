@@ -10,6 +10,20 @@ impl Client {
     /// If the store or the partition is unavailable, it keeps trying for about 30 s, and then fails with that
     /// error.
     ///
+    /// ```
+    /// # use leasehold_sdk::{Client, Transcript};
+    /// # use leasehold_sdk::ids::ExecutionId;
+    /// # async fn example(client: Client, id: ExecutionId) -> anyhow::Result<()> {
+    /// let mut output = client.follow(id).await?;
+    /// let mut transcript = Transcript::default();
+    /// while let Some(item) = output.next().await {
+    ///     transcript.add(&item?)?;
+    /// }
+    /// println!("{}", transcript.text());
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     ///
     /// `execution_not_found`, and `resource_exhausted` if 10,000 readers are already following output.

@@ -40,6 +40,14 @@ impl Client {
     ///
     /// To list the members, search for the tag `leasehold.group`. The search can miss a member that finishes while
     /// you page through the results, so for a complete list, search again after all members have finished.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// client.cancel_all("org-1").reason("the customer has left").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn cancel_all(&self, group: impl Into<String>) -> CancelAll {
         CancelAll { target: self.target.clone(), args: CancelGroup::new(group), namespace: None }
     }

@@ -120,6 +120,16 @@ impl<T> Submission<T> {
     /// A remote client asks the server for its number of partitions once, and needs no server afterwards. So it counts
     /// a `delay` from this machine's clock, and does not apply the namespace of a confined API key.
     ///
+    /// ```
+    /// # use leasehold_sdk::{Client, TaskDef};
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// let insert = client.submit_task(MAIL, &"ann@example.com".into()).into_insert().await?;
+    /// let (statement, parameter) = (insert.postgres(), insert.parameter()); // run this in your transaction
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     ///
     /// The errors with which the engine would reject the submission, such as `invalid_input`, and those of the codec.

@@ -146,6 +146,15 @@ impl Client {
     }
 
     /// Returns the engine, which has every operation of the contract.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use leasehold_sdk::ids::ExecutionId;
+    /// # async fn example(client: Client, id: ExecutionId) -> anyhow::Result<()> {
+    /// let result = client.engine().get_execution_result(id).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn engine(&self) -> &dyn Engine {
         self.target.engine()
     }
@@ -153,12 +162,28 @@ impl Client {
     /// Begins a submission whose payload is passed unchanged. Set its options, and then await it.
     ///
     /// Prefer [`Self::submit_task`], unless you know the kind only at run time or the payload is not JSON.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # async fn example(client: Client, image: Vec<u8>) -> anyhow::Result<()> {
+    /// let id = client.submit("thumbnail", image).lane("images").await?.execution_id;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn submit(&self, kind: impl Into<Arc<str>>, payload: impl Into<Bytes>) -> Submission {
         Submission::new(self.target.clone(), kind.into(), payload.into())
     }
 
     /// Acts as [`Self::submit`], with a payload that is written as JSON. If it cannot be written, awaiting the
     /// submission fails with `invalid_input`.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// let id = client.submit_json("resize", &(640, 480)).retries(3).await?.execution_id;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn submit_json(&self, kind: impl Into<Arc<str>>, payload: &impl Serialize) -> Submission {
         match crate::json::to_vec(payload) {
             Ok(json) => self.submit(kind, json).payload_encoding("json"),
@@ -170,17 +195,55 @@ impl Client {
 
     /// Begins a flow, a graph of executions. Add its nodes, and then await it. `kind` names it in at most 256
     /// bytes.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// client
+    ///     .flow("deploy")
+    ///     .node("image", client.submit_json("build", &"4f2a"))
+    ///     .node("live", client.submit_json("ship", &()))
+    ///     .takes(["image"])
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn flow(&self, kind: impl Into<String>) -> Flow {
         Flow::new(self.target.clone(), kind.into())
     }
 
     /// Sends submissions in batches of up to 500, and returns one result for each, in order. The submissions of a
     /// batch that share a partition are committed together.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Client, TaskDef};
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// # async fn example(client: Client, addresses: Vec<String>) -> anyhow::Result<()> {
+    /// let mails = addresses.iter().map(|address| client.submit_task(MAIL, address).untyped());
+    /// for submitted in client.submit_many(mails).await {
+    ///     println!("stored as {}", submitted?.execution_id);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn submit_many(&self, submissions: impl IntoIterator<Item = Submission>) -> Vec<EngineResult<Submitted>> {
         submission::submit_many(&*self.target, submissions.into_iter().map(|submission| submission.draft)).await
     }
 
     /// Waits until an execution has ended, at most `max`.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use leasehold_sdk::ids::ExecutionId;
+    /// # use std::time::Duration;
+    /// # async fn example(client: Client, id: ExecutionId) -> anyhow::Result<()> {
+    /// let outcome = client.wait(id, Duration::from_secs(30)).await?;
+    /// if outcome.is_success() {
+    ///     println!("{}", outcome.json::<String>()?);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     ///
@@ -193,6 +256,15 @@ impl Client {
 
     /// Returns a snapshot of an execution, or `None` for an unknown id.
     ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use leasehold_sdk::ids::ExecutionId;
+    /// # async fn example(client: Client, id: ExecutionId) -> anyhow::Result<()> {
+    /// let exists = client.inspect(id).await?.is_some();
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     ///
     /// Returns the error from the store.
@@ -201,6 +273,17 @@ impl Client {
     }
 
     /// Returns the stored result, or `None`. It does not wait for the end; [`Self::wait`] does.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use leasehold_sdk::ids::ExecutionId;
+    /// # async fn example(client: Client, id: ExecutionId) -> anyhow::Result<()> {
+    /// if let Some(bytes) = client.result(id).await? {
+    ///     std::fs::write("thumbnail.png", bytes)?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     ///
@@ -214,6 +297,15 @@ impl Client {
     }
 
     /// Cancels an execution that waits or runs. Its open children are cancelled, and its undos run.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use leasehold_sdk::ids::ExecutionId;
+    /// # async fn example(client: Client, id: ExecutionId) -> anyhow::Result<()> {
+    /// client.cancel(id, "the customer withdrew the order").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     ///

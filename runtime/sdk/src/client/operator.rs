@@ -8,6 +8,17 @@ use leasehold_core::time::TimestampMs;
 
 impl Client {
     /// Returns an execution's state, its progress, and the reason for which it waits or has failed.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use leasehold_sdk::ids::ExecutionId;
+    /// # async fn example(client: Client, id: ExecutionId) -> anyhow::Result<()> {
+    /// if let Some(status) = client.status(id).await? {
+    ///     println!("{:?}, {:?}", status.progress, status.reason);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn status(&self, id: ExecutionId) -> EngineResult<Option<ExecutionStatus>> {
         let found = retrying(&*self.target, || self.engine().read_execution_status(id)).await?;
         let Some(mut status) = found else { return Ok(None) };
@@ -19,6 +30,16 @@ impl Client {
 
     /// Gives a delayed or waiting execution another start time.
     ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use leasehold_sdk::ids::ExecutionId;
+    /// # use leasehold_sdk::time::TimestampMs;
+    /// # async fn example(client: Client, id: ExecutionId, tomorrow: TimestampMs) -> anyhow::Result<()> {
+    /// client.reschedule(id, tomorrow).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     ///
     /// `execution_not_eligible` in any other state. `invalid_input` if `at` is evidently in another unit than
@@ -29,12 +50,30 @@ impl Client {
     }
 
     /// Ends an execution's delay now.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use leasehold_sdk::ids::ExecutionId;
+    /// # async fn example(client: Client, id: ExecutionId) -> anyhow::Result<()> {
+    /// client.promote(id).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn promote(&self, id: ExecutionId) -> EngineResult<Rescheduled> {
         self.engine().reschedule_execution(RescheduleExecution { execution_id: id, delay_until: None }).await
     }
 
     /// Replays a flow's failed members and those skipped because of them, and returns them.
     /// With `from`, the replay starts at the member of that name.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use leasehold_sdk::ids::FlowId;
+    /// # async fn example(client: Client, flow_id: FlowId) -> anyhow::Result<()> {
+    /// let replayed = client.replay_flow(flow_id, None, "the registry is back").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     ///

@@ -156,6 +156,14 @@ impl Client {
     /// If you call this at startup, every restart overwrites the limits that an operator has changed. To keep those,
     /// call `create_quota_policy` on [`Self::engine`]. To change only some limits, call its `update_quota_policy`.
     ///
+    /// ```
+    /// # use leasehold_sdk::{Client, Quota};
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// client.put_quota(Quota::named("exports").max_concurrent(2)).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     ///
     /// `invalid_input` for a limit of 0, a quota without any limit, or a window that is not a whole number of seconds.

@@ -98,6 +98,16 @@ impl Client {
 
     /// Returns a token with which a browser follows one execution. It lasts 15 minutes by default, and a day at most.
     ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use leasehold_sdk::ids::ExecutionId;
+    /// # use std::time::Duration;
+    /// # async fn example(client: Client, id: ExecutionId) -> anyhow::Result<()> {
+    /// let for_the_page = client.read_token(id, Some(Duration::from_mins(5))).await?.token;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     ///
     /// `execution_not_found`, or a refusal if the key lacks the scope `payloads`. Only a server issues tokens, so the
@@ -109,6 +119,17 @@ impl Client {
     /// Returns a token with which a browser reads and watches these top-level fields of a state, or all with `*`.
     ///
     /// Like [`Self::read_token`], it needs a server.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Client, DurableActor};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// let cart = client.durable(Cart::at("ann"));
+    /// let for_the_page = client.actor_token(&cart, &["items"], None).await?.token;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn actor_token<A: DurableActor>(
         &self,
         actor: &ActorHandle<A>,

@@ -27,6 +27,15 @@ impl Client {
     /// finished and run its undos. A bulk replay rejects children that are still attached to their parent. You can
     /// replay an undo if its parent is failed, cancelled, expired or deleted.
     ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use leasehold_sdk::ids::ExecutionId;
+    /// # async fn example(client: Client, id: ExecutionId) -> anyhow::Result<()> {
+    /// client.replay(id, "the mail server is back").if_replays(0).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     ///
     /// `execution_not_found`, `execution_not_terminal`, `max_replays_exhausted`, and `unsafe_replay` if the replay
@@ -40,6 +49,15 @@ impl Client {
     ///
     /// A failed step runs again with the same idempotency key, and a step that had a result gets a new key. A plain
     /// replay does not repeat a finished sleep, so name the sleep here to sleep again.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use leasehold_sdk::ids::ExecutionId;
+    /// # async fn example(client: Client, id: ExecutionId) -> anyhow::Result<()> {
+    /// client.replay_from(id, "ship").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     ///

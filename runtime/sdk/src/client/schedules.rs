@@ -20,6 +20,16 @@ impl Client {
     ///
     /// The response says whether the schedule was `created`, `updated` or `unchanged`, and lists the next five run
     /// times in `upcoming`.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Client, Schedule, TaskDef};
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// let digest = Schedule::cron("digest-7", "0 8 * * MON").time_zone("Asia/Tokyo");
+    /// client.put_schedule(digest.submit_task(MAIL, &"ann@example.com".into())).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn put_schedule(&self, schedule: Schedule) -> EngineResult<ScheduleAnswer> {
         let mut args = schedule.finish()?;
         self.target.codec().encode_schedules(self.engine(), std::slice::from_mut(&mut args)).await?;
@@ -36,6 +46,16 @@ impl Client {
     ///
     /// A worker declares its set when it starts, and again every minute. Keep the current time and host names out
     /// of the set, or each worker looks like a new deploy.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Client, Schedule, TaskDef};
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// let nightly = Schedule::cron("nightly", "30 2 * * *").submit_task(MAIL, &"team@example.com".into());
+    /// client.declare_schedules("billing", [nightly]).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn declare_schedules(
         &self,
         owner: impl Into<String>,
@@ -47,11 +67,30 @@ impl Client {
     }
 
     /// Returns a page of schedules. Only an absent `next` marks the end.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use leasehold_sdk::contract::ListSchedules;
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// let first_page = client.list_schedules(ListSchedules::default()).await?.items;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn list_schedules(&self, list: ListSchedules) -> EngineResult<SchedulePage> {
         self.engine().list_schedules(list).await
     }
 
     /// Returns the handle of a stored schedule, without sending anything. A declared schedule is named `owner:name`.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// let nightly = client.schedule("billing:nightly");
+    /// nightly.trigger(None).await?;
+    /// nightly.pause().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn schedule(&self, name: impl Into<String>) -> ScheduleHandle {
         ScheduleHandle { target: self.target.clone(), name: name.into(), namespace: None, trace: None }
     }

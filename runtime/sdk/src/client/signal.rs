@@ -36,6 +36,14 @@ pub struct Signal {
 impl Client {
     /// Begins a signal to a waitpoint that [`Wait::telling`](crate::Wait::telling) has passed on. Set its options,
     /// and then await it.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Client, Issued};
+    /// # async fn example(client: Client, waitpoint: Issued) -> anyhow::Result<()> {
+    /// client.signal(&waitpoint, "done").json(&"video.mp4").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn signal(&self, to: &Issued, name: impl Into<String>) -> Signal {
         let args = DeliverSignal {
             execution_id: to.execution_id,
@@ -63,6 +71,15 @@ impl Client {
     ///
     /// It needs no token, so authenticate the person `by` first. A repeat of their vote is a duplicate.
     ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use leasehold_sdk::ids::ExecutionId;
+    /// # async fn example(client: Client, id: ExecutionId) -> anyhow::Result<()> {
+    /// client.approve(id, "sign-off", "ann").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     ///
     /// `execution_not_found`, `waitpoint_not_found`, and the refusals of [`Signal::send`].
@@ -71,6 +88,15 @@ impl Client {
     }
 
     /// Rejects a wait that has begun. The arguments are those of [`Self::approve`].
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use leasehold_sdk::ids::ExecutionId;
+    /// # async fn example(client: Client, id: ExecutionId) -> anyhow::Result<()> {
+    /// client.reject(id, "sign-off", "ann").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     ///

@@ -24,6 +24,15 @@ impl Client {
     /// Returns a message for [`Steps::receive`](crate::Steps::receive), with a value of at most 64 KiB as JSON.
     ///
     /// The execution keeps it until a step takes it. One that has ended refuses it with `execution_not_active`.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use leasehold_sdk::ids::ExecutionId;
+    /// # async fn example(client: Client, id: ExecutionId) -> anyhow::Result<()> {
+    /// client.send(id, "paid", &4900).idempotency_key("payment-1").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn send(&self, id: ExecutionId, topic: impl Into<String>, value: &(impl Serialize + ?Sized)) -> Message {
         let json = crate::json::to_vec(value).map_err(|error| EngineError::invalid_input(format!("value: {error}")));
         Message { target: self.target.clone(), args: json.map(|json| SendMessage::new(id, topic).with_value(json)) }
@@ -34,6 +43,17 @@ impl Client {
     ///
     /// Workers store an internal marker before a step that follows a failed or dropped one. Those markers are left out,
     /// so the entries' positions (`seq`) can have gaps.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Client;
+    /// # use leasehold_sdk::ids::ExecutionId;
+    /// # async fn example(client: Client, id: ExecutionId) -> anyhow::Result<()> {
+    /// for entry in client.steps(id).await? {
+    ///     println!("{} {:?}", entry.seq, entry.name);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn steps(&self, id: ExecutionId) -> EngineResult<Vec<StepEntry>> {
         let mut args = ListSteps::new(id);
         let mut entries = Vec::new();

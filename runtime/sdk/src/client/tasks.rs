@@ -21,11 +21,31 @@ impl Client {
     /// Begins a submission with the task's default options. Set further options, and then await it.
     ///
     /// You get a [`TaskHandle`] as soon as the task is stored. [`TaskDef`] has an example.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Client, TaskDef};
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// let task = client.submit_task(MAIL, &"ann@example.com".into()).idempotency_key("welcome:ann").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn submit_task<I: Serialize, O>(&self, task: TaskDef<I, O>, input: &I) -> Submission<TaskHandle<O>> {
         self.submit_json(task.kind(), input).with_defaults(&task.definition).returning(TaskHandle::new)
     }
 
     /// Returns the handle of a task that was submitted earlier. It sends no request, so the id is not checked.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Client, TaskDef};
+    /// # use leasehold_sdk::ids::ExecutionId;
+    /// # use std::time::Duration;
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// # async fn example(client: Client, id: ExecutionId) -> anyhow::Result<()> {
+    /// client.task_handle(MAIL, id).result(Duration::from_secs(30)).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn task_handle<I, O>(&self, _task: TaskDef<I, O>, id: ExecutionId) -> TaskHandle<O> {
         TaskHandle::new(self.target.clone(), Submitted { execution_id: id, duplicate: false })
     }

@@ -10,6 +10,15 @@ use ring::hmac::{self, HMAC_SHA256};
 use std::collections::BTreeMap;
 
 /// The layer that encrypts.
+///
+/// ```
+/// # use leasehold_sdk::codec::Codec;
+/// # use leasehold_sdk::codec::Encryption;
+/// # async fn example(old: &str, new: &str) -> anyhow::Result<()> {
+/// let codec = Codec::new().layer(Encryption::new([("k1", old), ("k2", new)], "k2")?);
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Encryption {
     /// The name of the key that encrypts new values.

@@ -95,6 +95,16 @@ pub trait Store: Send + Sync + 'static {
 }
 
 /// Passes each value through its layers, and moves it to its store if it then has more than 32 KiB. Clones are cheap.
+///
+/// ```
+/// # use leasehold_sdk::Client;
+/// # use leasehold_sdk::codec::{Codec, Layer, Store};
+/// # async fn example(client: Client, encryption: impl Layer, folder: impl Store) -> anyhow::Result<()> {
+/// let codec = Codec::new().layer(encryption).store(folder);
+/// let client = client.codec(codec.clone()); // give each worker the codec too
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Default)]
 pub struct Codec(pub(super) Arc<Settings>);
 

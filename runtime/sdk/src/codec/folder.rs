@@ -11,6 +11,15 @@ use std::path::PathBuf;
 use std::time::UNIX_EPOCH;
 
 /// A folder that all clients and workers share. It must exist, so that a missing mount is noticed.
+///
+/// ```
+/// # use leasehold_sdk::codec::Codec;
+/// # use leasehold_sdk::codec::Folder;
+/// # async fn example() -> anyhow::Result<()> {
+/// let codec = Codec::new().store(Folder::new("/mnt/values"));
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Folder(PathBuf);
 

@@ -53,8 +53,6 @@
 //!   codec can read the message, truncated to about 2,700 bytes.
 //! * The actor fields that you list in `public` are read-only copies. To change one, change the actor's encrypted
 //!   state.
-//! * If a newer SDK created a flow, or a child with the `spread` option, a 0.3.0 SDK that submits it again may not
-//!   recognise it as a duplicate.
 //! * Counting key usage makes at least six requests per execution. Each call of `remove_unused` reads all executions,
 //!   actors and schedules twice.
 

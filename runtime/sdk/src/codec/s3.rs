@@ -18,6 +18,16 @@ const REQUEST_TIME: Duration = Duration::from_mins(15);
 const SILENCE: Duration = Duration::from_mins(1);
 
 /// The objects below a prefix of a bucket. Clones share their credentials.
+///
+/// ```
+/// # use leasehold_sdk::codec::Codec;
+/// # use leasehold_sdk::codec::{BoxError, S3};
+/// fn codec(key_id: &str, secret: &str) -> Result<Codec, BoxError> {
+///     let bucket = S3::new("https://s3.eu-west-1.amazonaws.com", "eu-west-1", "shop", "values")?;
+///     bucket.set_credentials(key_id, secret, None);
+///     Ok(Codec::new().store(bucket))
+/// }
+/// ```
 #[derive(Clone)]
 pub struct S3 {
     client: Client,

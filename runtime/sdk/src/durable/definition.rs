@@ -169,6 +169,17 @@ impl<A, I, O> Debug for Method<A, I, O> {
 /// One live actor, or one durable actor in the sender's namespace. It is shown as `NAME/KEY`.
 ///
 /// It can be serialised, so a message or a task can carry one.
+///
+/// ```
+/// # use leasehold_sdk::DurableActor;
+/// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+/// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+/// # async fn example() -> anyhow::Result<()> {
+/// let address = Cart::at("ann");
+/// assert_eq!((address.name(), address.key()), ("cart", "ann"));
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Serialize, Deserialize)]
 #[serde(bound = "")]
 pub struct Address<A> {

@@ -19,6 +19,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The time of a reminder.
+///
+/// ```
+/// # use leasehold_sdk::{DurableActor, Me, Method, Remind};
+/// # use std::time::Duration;
+/// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+/// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+/// # const ADD: Method<Cart, String, usize> = Method::new("add");
+/// # async fn example(me: &mut Me<Cart>) -> anyhow::Result<()> {
+/// me.remind("refill", Remind::Every(Duration::from_hours(7 * 24)), ADD, "milk".into());
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Remind {
@@ -123,6 +135,17 @@ impl<A: DurableActor> Me<A> {
     ///
     /// It needs the message's own lease, and only the first message of a batch has one. In a later message of the batch
     /// it fails, and that message runs again with its own claim.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Data, DurableActor, Me};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # struct Prices;
+    /// # async fn example(me: &mut Me<Cart>) -> anyhow::Result<()> {
+    /// let prices: Data<Prices> = me.ctx()?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn ctx<T: FromCall>(&self) -> Result<T, HandlerError> {
         if self.invocation.execution_id != self.invocation.call.task.claimed.execution_id {
             let error = HandlerError::transient("Me::ctx is unavailable in a batch; the message will be retried alone");
@@ -138,6 +161,17 @@ impl<A: DurableActor> Me<A> {
     /// For options such as [an idempotency key](Child::idempotency_key), [start](Self::start) an [`Address::message`].
     ///
     /// If you tell an actor and then ask it in the same method, the ask arrives first.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{DurableActor, Me, Method};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # const ADD: Method<Cart, String, usize> = Method::new("add");
+    /// # async fn example(me: &mut Me<Cart>) -> anyhow::Result<()> {
+    /// me.tell(Cart::at("ben"), ADD, "a gift".into());
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn tell<B: DurableActor, I: Serialize, O>(
         &mut self,
@@ -149,6 +183,17 @@ impl<A: DurableActor> Me<A> {
     }
 
     /// Starts a task when this method succeeds. It has no parent, and its lane is `default` unless it names one.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{DurableActor, Me, TaskDef};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// # async fn example(me: &mut Me<Cart>) -> anyhow::Result<()> {
+    /// me.start(MAIL.child(&"ann@example.com".into()));
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn start(&mut self, task: Child) {
         let mailbox = task.queueing.mailbox.as_ref();
@@ -162,6 +207,18 @@ impl<A: DurableActor> Me<A> {
     }
 
     /// Sets a reminder, which sends this actor a message later. An actor has at most 64.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{DurableActor, Me, Remind};
+    /// # use std::time::Duration;
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # const CLEAR: leasehold_sdk::Method<Cart> = leasehold_sdk::Method::new("clear");
+    /// # async fn example(me: &mut Me<Cart>) -> anyhow::Result<()> {
+    /// me.remind("idle", Remind::After(Duration::from_hours(24)), CLEAR, ());
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn remind<I: Serialize, O>(
         &mut self,
@@ -190,6 +247,16 @@ impl<A: DurableActor> Me<A> {
     }
 
     /// Removes a reminder, and its message if that still waits.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{DurableActor, Me};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # async fn example(me: &mut Me<Cart>) -> anyhow::Result<()> {
+    /// me.forget("idle");
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn forget(&mut self, name: impl Into<String>) {
         self.invocation.guard.check_change();
@@ -199,6 +266,16 @@ impl<A: DurableActor> Me<A> {
     }
 
     /// Resets the state and removes all reminders. Unless the method changes the state again, none is stored.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{DurableActor, Me};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// async fn clear(me: &mut Me<Cart>, (): ()) -> anyhow::Result<()> {
+    ///     me.delete();
+    ///     Ok(())
+    /// }
+    /// ```
     #[track_caller]
     pub fn delete(&mut self) {
         self.state = A::default();

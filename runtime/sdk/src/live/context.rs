@@ -18,6 +18,24 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The argument of [`LiveActor::start`]. It has the same methods as [`Live`], but no state yet.
+///
+/// ```
+/// # use leasehold_sdk::{HookError, Method};
+/// # use leasehold_sdk::live::{LiveActor, LiveContext};
+/// # use std::time::Duration;
+/// struct Clock;
+///
+/// const TICK: Method<Clock> = Method::new("tick");
+///
+/// impl LiveActor for Clock {
+///     const NAME: &str = "clock";
+///
+///     async fn start(context: &mut LiveContext<Self>) -> Result<Self, HookError> {
+///         context.every("tick", Duration::from_secs(1), TICK, ());
+///         Ok(Clock)
+///     }
+/// }
+/// ```
 pub struct LiveContext<A> {
     /// The instance's link to the engine, which holds its timers, streams and topics.
     pub(super) inputs: Inputs,
@@ -28,6 +46,21 @@ pub struct LiveContext<A> {
 }
 
 /// A running [`LiveActor`], as its methods see it. It dereferences to the actor's state.
+///
+/// ```
+/// # use leasehold_sdk::HookError;
+/// # use leasehold_sdk::live::{Live, LiveActor, LiveContext};
+/// # #[derive(Default)] struct Room { lines: Vec<String> }
+/// # impl LiveActor for Room {
+/// #     const NAME: &str = "room";
+/// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+/// # }
+/// async fn say(me: &mut Live<Room>, text: String) -> anyhow::Result<()> {
+///     println!("{text} in {}", me.key());
+///     me.lines.push(text); // a field of `Room`
+///     Ok(())
+/// }
+/// ```
 pub struct Live<A> {
     pub(super) state: A,
     pub(super) context: LiveContext<A>,
@@ -70,6 +103,21 @@ macro_rules! context_methods {
 
             /// Returns a value that the actor was registered with, by `.data(value)`.
             ///
+            /// ```
+            /// # use leasehold_sdk::HookError;
+            /// # use leasehold_sdk::live::{Live, LiveActor, LiveContext};
+            /// # #[derive(Default)] struct Room { lines: Vec<String> }
+            /// # impl LiveActor for Room {
+            /// #     const NAME: &str = "room";
+            /// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+            /// # }
+            /// # struct Moderator;
+            /// # async fn example(me: &mut Live<Room>) -> anyhow::Result<()> {
+            /// let moderator = me.data::<Moderator>()?;
+            /// # Ok(())
+            /// # }
+            /// ```
+            ///
             /// # Errors
             ///
             /// There is no value of exactly this type.
@@ -83,6 +131,21 @@ macro_rules! context_methods {
             /// wait until one times out.
             ///
             /// The client has no codec. To use one, share your own client with `.data(client)`.
+            ///
+            /// ```
+            /// # use leasehold_sdk::{HookError, TaskDef};
+            /// # use leasehold_sdk::live::{Live, LiveActor, LiveContext};
+            /// # #[derive(Default)] struct Room { lines: Vec<String> }
+            /// # impl LiveActor for Room {
+            /// #     const NAME: &str = "room";
+            /// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+            /// # }
+            /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+            /// # async fn example(me: &mut Live<Room>) -> anyhow::Result<()> {
+            /// me.client().submit_task(MAIL, &"ann@example.com".into()).await?;
+            /// # Ok(())
+            /// # }
+            /// ```
             pub fn client(&self) -> &Client {
                 let context = &self$(.$context)?;
                 context.client.get_or_init(|| Client::embedded(context.inputs.engine().clone()))
@@ -92,6 +155,22 @@ macro_rules! context_methods {
             ///
             /// The actor does not become idle while this timer is pending. But the timer ends with the instance, so it
             /// does not survive a move, a shutdown or a panic. Store an important deadline, and set it again in `start`.
+            ///
+            /// ```
+            /// # use leasehold_sdk::{HookError, Method};
+            /// # use leasehold_sdk::live::{Live, LiveActor, LiveContext};
+            /// # use std::time::Duration;
+            /// # #[derive(Default)] struct Room { lines: Vec<String> }
+            /// # impl LiveActor for Room {
+            /// #     const NAME: &str = "room";
+            /// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+            /// # }
+            /// # const SAY: Method<Room, String> = Method::new("say");
+            /// # async fn example(me: &mut Live<Room>) -> anyhow::Result<()> {
+            /// me.after("silence", Duration::from_mins(5), SAY, "anyone here?".into());
+            /// # Ok(())
+            /// # }
+            /// ```
             pub fn after<I: LiveValue, O>(&mut self, name: &str, delay: Duration, method: Method<A, I, O>, argument: I) {
                 self$(.$context)?.inputs.after(name, delay, Message::call(method.into_name(), Box::new(argument)));
             }
@@ -100,6 +179,22 @@ macro_rules! context_methods {
             ///
             /// A busy actor skips ticks instead of queueing them, also while the [`Later`](super::Later) of the last tick
             /// runs. Ticks do not keep the actor from becoming idle.
+            ///
+            /// ```
+            /// # use leasehold_sdk::{HookError, Method};
+            /// # use leasehold_sdk::live::{Live, LiveActor, LiveContext};
+            /// # use std::time::Duration;
+            /// # #[derive(Default)] struct Room { lines: Vec<String> }
+            /// # impl LiveActor for Room {
+            /// #     const NAME: &str = "room";
+            /// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+            /// # }
+            /// # const SAY: Method<Room, String> = Method::new("say");
+            /// # async fn example(me: &mut Live<Room>) -> anyhow::Result<()> {
+            /// me.every("rules", Duration::from_hours(1), SAY, "be kind".into());
+            /// # Ok(())
+            /// # }
+            /// ```
             pub fn every<I: LiveValue + Clone, O>(
                 &mut self,
                 name: &str,
@@ -113,6 +208,20 @@ macro_rules! context_methods {
             }
 
             /// Removes a timer or a stream. Returns false if there is none with this name.
+            ///
+            /// ```
+            /// # use leasehold_sdk::HookError;
+            /// # use leasehold_sdk::live::{Live, LiveActor, LiveContext};
+            /// # #[derive(Default)] struct Room { lines: Vec<String> }
+            /// # impl LiveActor for Room {
+            /// #     const NAME: &str = "room";
+            /// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+            /// # }
+            /// # async fn example(me: &mut Live<Room>) -> anyhow::Result<()> {
+            /// let was_set = me.cancel("silence");
+            /// # Ok(())
+            /// # }
+            /// ```
             pub fn cancel(&mut self, name: &str) -> bool {
                 self$(.$context)?.inputs.cancel(name)
             }
@@ -124,6 +233,23 @@ macro_rules! context_methods {
             /// not become idle while it follows a stream. The stream is dropped when the instance stops or panics.
             ///
             /// Map items that are not serialisable first, such as an `io::Error` to its text.
+            ///
+            /// ```
+            /// # use leasehold_sdk::{HookError, Method};
+            /// # use leasehold_sdk::live::{Live, LiveActor, LiveContext};
+            /// # use futures::stream::BoxStream;
+            /// # #[derive(Default)] struct Room { lines: Vec<String> }
+            /// # impl LiveActor for Room {
+            /// #     const NAME: &str = "room";
+            /// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+            /// # }
+            /// # async fn example(me: &mut Live<Room>, news: BoxStream<'static, String>) -> anyhow::Result<()> {
+            /// const HEADLINE: Method<Room, Option<String>> = Method::new("headline");
+            ///
+            /// me.follow("news", news, HEADLINE);
+            /// # Ok(())
+            /// # }
+            /// ```
             pub fn follow<T: LiveValue, O>(
                 &mut self,
                 name: &str,
@@ -139,6 +265,21 @@ macro_rules! context_methods {
             /// Sends an item to the current subscribers of a topic, on all nodes. It never waits, and stores nothing.
             ///
             /// The item leaves once the actor's stored state so far is durable.
+            ///
+            /// ```
+            /// # use leasehold_sdk::HookError;
+            /// # use leasehold_sdk::live::{Live, LiveActor, LiveContext, Topic};
+            /// # #[derive(Default)] struct Room { lines: Vec<String> }
+            /// # impl LiveActor for Room {
+            /// #     const NAME: &str = "room";
+            /// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+            /// # }
+            /// # const LINES: Topic<Room, String> = Topic::new("lines");
+            /// # async fn example(me: &mut Live<Room>) -> anyhow::Result<()> {
+            /// me.publish(LINES, "hello".to_owned());
+            /// # Ok(())
+            /// # }
+            /// ```
             pub fn publish<T: LiveValue + Clone + Sync>(&self, topic: Topic<A, T>, item: T) {
                 let inputs = &self$(.$context)?.inputs;
                 // On a `TestNode`, this warns about an item that could not be sent to another node.
@@ -150,6 +291,21 @@ macro_rules! context_methods {
             ///
             /// Messages to one address keep their order, also with this actor's later calls. One that has certainly not
             /// run is retried for 30 seconds, and then dropped and logged. A crash of this node loses it.
+            ///
+            /// ```
+            /// # use leasehold_sdk::{HookError, Method};
+            /// # use leasehold_sdk::live::{Live, LiveActor, LiveContext};
+            /// # #[derive(Default)] struct Room { lines: Vec<String> }
+            /// # impl LiveActor for Room {
+            /// #     const NAME: &str = "room";
+            /// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+            /// # }
+            /// # const SAY: Method<Room, String> = Method::new("say");
+            /// # async fn example(me: &mut Live<Room>) -> anyhow::Result<()> {
+            /// me.tell(Room::at("lobby"), SAY, format!("{} has opened", me.key()))?;
+            /// # Ok(())
+            /// # }
+            /// ```
             ///
             /// # Errors
             ///
@@ -171,6 +327,22 @@ macro_rules! context_methods {
             }
 
             /// Returns the reason why [`LiveActor::on_stop`] runs, or `None` outside that hook.
+            ///
+            /// ```
+            /// # use leasehold_sdk::HookError;
+            /// # use leasehold_sdk::live::{Live, LiveActor, LiveContext, StopReason};
+            /// # #[derive(Default)] struct Room { lines: Vec<String> }
+            /// # impl LiveActor for Room {
+            /// #     const NAME: &str = "room";
+            /// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+            /// # }
+            /// async fn on_stop(me: &mut Live<Room>) -> Result<(), HookError> {
+            ///     if matches!(me.stop_reason(), Some(StopReason::Idle)) {
+            ///         println!("everybody has left {}", me.key());
+            ///     }
+            ///     Ok(())
+            /// }
+            /// ```
             pub const fn stop_reason(&self) -> Option<StopReason> {
                 self$(.$context)?.inputs.stop_reason()
             }
@@ -179,6 +351,20 @@ macro_rules! context_methods {
             ///
             /// The next message starts a new instance. So does a subscriber or `always_running`, without a message.
             /// If you call it in `start`, the instance still runs its first message.
+            ///
+            /// ```
+            /// # use leasehold_sdk::HookError;
+            /// # use leasehold_sdk::live::{Live, LiveActor, LiveContext};
+            /// # #[derive(Default)] struct Room { lines: Vec<String> }
+            /// # impl LiveActor for Room {
+            /// #     const NAME: &str = "room";
+            /// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+            /// # }
+            /// async fn close(me: &mut Live<Room>, (): ()) -> anyhow::Result<()> {
+            ///     me.stop();
+            ///     Ok(())
+            /// }
+            /// ```
             pub const fn stop(&mut self) {
                 self$(.$context)?.inputs.stop();
             }

@@ -5,6 +5,25 @@ use leasehold_contract::EngineError;
 use std::fmt::{self, Display, Formatter};
 
 /// The reason why a call to a live actor has no result. Check [`Self::may_have_run`] before you repeat the call.
+///
+/// ```
+/// # use leasehold_sdk::{HookError, Method};
+/// # use leasehold_sdk::live::{LiveActor, LiveContext, LiveHandle};
+/// # #[derive(Default)] struct Room { lines: Vec<String> }
+/// # impl LiveActor for Room {
+/// #     const NAME: &str = "room";
+/// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+/// # }
+/// # const SAY: Method<Room, String> = Method::new("say");
+/// # async fn example(room: LiveHandle<Room>) -> anyhow::Result<()> {
+/// match room.ask(SAY, "hello".into()).await {
+///     Ok(()) => println!("said"),
+///     Err(error) if error.may_have_run() => println!("a retry could say it twice: {error}"),
+///     Err(error) => println!("safe to retry: {error}"),
+/// }
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LiveError {

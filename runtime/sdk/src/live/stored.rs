@@ -120,6 +120,21 @@ impl<A: LiveActor> LiveContext<A> {
     /// From then on, no earlier instance of the key can write the value. This takes one commit, and waits while the
     /// store is down.
     ///
+    /// ```
+    /// # use leasehold_sdk::HookError;
+    /// # use leasehold_sdk::live::{LiveActor, LiveContext, Stored};
+    /// # #[derive(Default)] struct Room { lines: Vec<String> }
+    /// # impl LiveActor for Room {
+    /// #     const NAME: &str = "room";
+    /// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+    /// # }
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Score { points: u64 }
+    /// # async fn example(context: &mut LiveContext<Room>) -> anyhow::Result<()> {
+    /// let score: Stored<Score> = context.stored().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     ///
     /// `invalid_input` for a second call, if the stored value cannot be decoded or has a higher
@@ -181,6 +196,15 @@ impl<T: Serialize + DeserializeOwned + Default> Stored<T> {
     ///
     /// The updates of one method are committed together, even if the method returns an error.
     ///
+    /// ```
+    /// # use leasehold_sdk::live::Stored;
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Score { points: u64 }
+    /// # async fn example(score: &mut Stored<Score>) -> anyhow::Result<()> {
+    /// score.update(|score| score.points += 10)?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     ///
     /// `invalid_input` if the new value is too large or would not survive JSON, as with a NaN. The value is then as it
@@ -198,6 +222,16 @@ impl<T: Serialize + DeserializeOwned + Default> Stored<T> {
     }
 
     /// Removes the stored value, and resets this one to its default. Like an update, it does not wait.
+    ///
+    /// ```
+    /// # use leasehold_sdk::live::Stored;
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Score { points: u64 }
+    /// # async fn example(score: &mut Stored<Score>) -> anyhow::Result<()> {
+    /// score.delete();
+    /// assert_eq!(score.points, 0);
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn delete(&mut self) {
         self.value = T::default();
         self.baseline.unknown.clear();
@@ -225,6 +259,18 @@ impl<T: Serialize + DeserializeOwned + Default> Stored<T> {
 
 impl<T> Stored<T> {
     /// Waits until all updates so far are durable. Call it before you tell another system about them.
+    ///
+    /// ```
+    /// # use leasehold_sdk::live::Stored;
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Score { points: u64 }
+    /// # async fn post_to_leaderboard(_: u64) {}
+    /// # async fn example(score: &mut Stored<Score>) -> anyhow::Result<()> {
+    /// score.update(|score| score.points += 10)?;
+    /// score.flush().await?;
+    /// post_to_leaderboard(score.points).await;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     ///

@@ -11,6 +11,23 @@ use std::task::{Context, Poll, ready};
 /// A stream of items `T` that the live actor `A` publishes, separately for each of its keys.
 ///
 /// Declare it as a constant. It needs no registration. [`LiveActor`](super::LiveActor) has an example.
+///
+/// ```
+/// # use leasehold_sdk::HookError;
+/// # use leasehold_sdk::live::{Live, LiveActor, LiveContext, LiveHandle, Topic};
+/// # #[derive(Default)] struct Room { lines: Vec<String> }
+/// # impl LiveActor for Room {
+/// #     const NAME: &str = "room";
+/// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+/// # }
+/// # async fn example(me: &mut Live<Room>, room: LiveHandle<Room>) -> anyhow::Result<()> {
+/// const LINES: Topic<Room, String> = Topic::new("lines");
+///
+/// let mut lines = room.subscribe(LINES).await?; // on any node
+/// me.publish(LINES, "hello".to_owned()); // in a method
+/// # Ok(())
+/// # }
+/// ```
 pub struct Topic<A, T> {
     name: &'static str,
     types: PhantomData<fn(A) -> T>,
@@ -62,6 +79,27 @@ impl std::error::Error for Gap {}
 ///
 /// Items are not ordered against the replies to your calls. To combine a reply with the items that follow it, number
 /// the items. Dropping the subscriber ends the subscription.
+///
+/// ```
+/// # use leasehold_sdk::HookError;
+/// # use leasehold_sdk::live::{LiveActor, LiveContext, LiveHandle, Topic};
+/// # #[derive(Default)] struct Room { lines: Vec<String> }
+/// # impl LiveActor for Room {
+/// #     const NAME: &str = "room";
+/// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+/// # }
+/// # const LINES: Topic<Room, String> = Topic::new("lines");
+/// # async fn example(room: LiveHandle<Room>) -> anyhow::Result<()> {
+/// let mut lines = room.subscribe(LINES).await?;
+/// while let Some(item) = lines.next().await {
+///     match item {
+///         Ok(line) => println!("{line}"),
+///         Err(_gap) => println!("missed some lines, so ask the room for its history"),
+///     }
+/// }
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct Subscriber<T> {
     receiver: Receiver,

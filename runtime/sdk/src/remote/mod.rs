@@ -112,6 +112,19 @@ impl WorkerBuilder {
     /// Starts the worker, and works until `stop` is cancelled. The worker then stops claiming, gives its handlers the
     /// [`Self::grace`] to finish, and returns the unfinished tasks to their queue.
     ///
+    /// ```
+    /// # use leasehold_sdk::TaskDef;
+    /// # use leasehold_sdk::RemoteWorker;
+    /// # use std::time::Duration;
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// # async fn mail(_: String) {}
+    /// # async fn example(stop: tokio_util::sync::CancellationToken) -> anyhow::Result<()> {
+    /// let worker = RemoteWorker::new("http://127.0.0.1:7420", None)?.task(MAIL, mail);
+    /// worker.grace(Duration::from_secs(45)).run(stop).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     ///
     /// Fails for an invalid option, and if the server is of an earlier release than this SDK. It also fails if the

@@ -60,11 +60,30 @@ impl FromCall for Steps {
 impl Steps {
     /// Returns a `Steps` that puts `id` and a slash before the name of each step. Use it in a loop or a shared
     /// function, so that its steps get unique names.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Steps, TaskDef};
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// # async fn example(steps: Steps, addresses: Vec<String>) -> anyhow::Result<()> {
+    /// for address in &addresses {
+    ///     steps.scope(address).call_task("mail", MAIL, address).await?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn scope(&self, id: impl Display) -> Self {
         Self { run: self.run.clone(), prefix: format!("{}{id}/", self.prefix) }
     }
 
     /// Returns the value of the last [`Self::restart`], or none before the first.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Steps;
+    /// # async fn example(steps: Steps) -> anyhow::Result<()> {
+    /// let month: u32 = steps.carried().await?.unwrap_or(1);
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn carried<T: DeserializeOwned + 'static>(&self) -> BoxFuture<'static, Result<Option<T>, StepFailed>> {
         let site = self.unnamed("carried");
@@ -82,6 +101,18 @@ impl Steps {
     ///
     /// Steps get new idempotency keys, and the retry count is reset. The journal keeps every entry from the oldest
     /// untaken message on.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Steps, TaskDef};
+    /// # use std::time::Duration;
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// async fn subscription(address: String, steps: Steps) -> anyhow::Result<()> {
+    ///     let month: u32 = steps.carried().await?.unwrap_or(1);
+    ///     steps.call_task("invoice", MAIL, &address).await?;
+    ///     steps.sleep("month", Duration::from_hours(30 * 24)).await?;
+    ///     steps.restart(&(month + 1)).await
+    /// }
+    /// ```
     #[track_caller]
     pub fn restart<T: 'static>(&self, carried: &impl Serialize) -> BoxFuture<'static, T> {
         let site = self.unnamed("restart");

@@ -26,6 +26,19 @@ pub struct Ask<A, I, O> {
 impl Steps {
     /// Sends a message exactly once, and returns the method's result. The worker's slot is free during the wait.
     ///
+    /// ```
+    /// # use leasehold_sdk::{DurableActor, Method, Steps};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # const ADD: Method<Cart, String, usize> = Method::new("add");
+    /// # async fn example(steps: Steps) -> anyhow::Result<()> {
+    /// const REMOVE: Method<Cart, String> = Method::new("remove");
+    ///
+    /// let count = steps.ask("gift", Cart::at("ann"), ADD, "tea".into()).undo(REMOVE).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Deadlocks
     ///
     /// If a method of actor A asks actor B while B's method asks A, each waits for the other. The engine detects such
@@ -54,6 +67,17 @@ impl Steps {
     ///
     /// For options such as [an idempotency key](Child::idempotency_key), [spawn](Self::spawn) a detached
     /// [`Address::message`].
+    ///
+    /// ```
+    /// # use leasehold_sdk::{DurableActor, Method, Steps};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # const ADD: Method<Cart, String, usize> = Method::new("add");
+    /// # async fn example(steps: Steps) -> anyhow::Result<()> {
+    /// steps.tell("gift", Cart::at("ann"), ADD, "tea".into()).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn tell<A: DurableActor, I: Serialize, O>(
         &self,

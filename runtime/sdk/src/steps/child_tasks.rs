@@ -11,6 +11,15 @@ use std::marker::PhantomData;
 
 impl Steps {
     /// Runs a task as a child, exactly once, and returns its output. The worker's slot is free during the wait.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Steps, TaskDef};
+    /// # const COUNT_WORDS: TaskDef<String, u64> = TaskDef::new("count_words");
+    /// # async fn example(steps: Steps) -> anyhow::Result<()> {
+    /// let words = steps.call_task("count", COUNT_WORDS, &"chapter-1.txt".into()).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn call_task<I: Serialize, O: DeserializeOwned + 'static>(
         &self,
@@ -22,6 +31,18 @@ impl Steps {
     }
 
     /// Starts a task as a child, as [`Self::spawn`] does, without waiting for its output.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Steps, TaskDef};
+    /// # use std::time::Duration;
+    /// # const COUNT_WORDS: TaskDef<String, u64> = TaskDef::new("count_words");
+    /// # async fn example(steps: Steps) -> anyhow::Result<()> {
+    /// let child = steps.spawn_task("count", COUNT_WORDS, &"chapter-1.txt".into());
+    /// steps.sleep("pause", Duration::from_mins(1)).await?; // the child runs meanwhile
+    /// let words = child.result().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn spawn_task<I: Serialize, O>(
         &self,
@@ -33,6 +54,15 @@ impl Steps {
     }
 
     /// Acts as [`Self::spawn_task`], with further options for this child, as in `|child| child.fair_key(tenant)`.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Steps, TaskDef};
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// # async fn example(steps: Steps) -> anyhow::Result<()> {
+    /// steps.spawn_task_with("receipt", MAIL, &"ann@example.com".into(), |child| child.detached()).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn spawn_task_with<I: Serialize, O>(
         &self,
@@ -45,6 +75,16 @@ impl Steps {
     }
 
     /// Waits for every child, and returns their outputs in order. It reports failures as [`Self::all`] does.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Steps, TaskDef};
+    /// # const COUNT_WORDS: TaskDef<String, u64> = TaskDef::new("count_words");
+    /// # async fn example(steps: Steps, files: Vec<String>) -> anyhow::Result<()> {
+    /// let children = files.iter().map(|file| steps.spawn_task(("count", file), COUNT_WORDS, file));
+    /// let words: u64 = steps.all_tasks(children).await?.iter().sum();
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn all_tasks<O: DeserializeOwned + Send + 'static>(
         &self,

@@ -40,12 +40,30 @@ impl Steps {
     ///
     /// A child that is refused becomes the final error of its step. If nobody awaits it, this execution still
     /// completes, and `explain` and the findings name the step.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Steps, TaskDef};
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// # async fn example(steps: Steps) -> anyhow::Result<()> {
+    /// steps.spawn("receipt", MAIL.child(&"ann@example.com".into()).lane("mail")).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn spawn(&self, name: impl Into<StepName>, child: Child) -> Spawned {
         Spawned::new(self.site(name.into()), child, None)
     }
 
     /// Creates a child and returns its result, read as JSON. The worker's slot is free during the wait.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Steps, TaskDef};
+    /// # const COUNT_WORDS: TaskDef<String, u64> = TaskDef::new("count_words");
+    /// # async fn example(steps: Steps) -> anyhow::Result<()> {
+    /// let words: u64 = steps.call("count", COUNT_WORDS.child(&"chapter-1.txt".into()).priority(100)).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn call<T: DeserializeOwned + 'static>(&self, name: impl Into<StepName>, child: Child) -> StepFuture<T> {
         self.spawn(name, child).result()
@@ -56,6 +74,16 @@ impl Steps {
     /// If any has failed, returns the first failure, with the rest in [`StepFailed::others`].
     ///
     /// It wakes the parent once, whereas parallel uses of [`Self::call`] wake it once for each child.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Steps, TaskDef};
+    /// # const COUNT_WORDS: TaskDef<String, u64> = TaskDef::new("count_words");
+    /// # async fn example(steps: Steps, files: Vec<String>) -> anyhow::Result<()> {
+    /// let children = files.iter().map(|file| steps.spawn(("count", file), COUNT_WORDS.child(file)));
+    /// let words: Vec<u64> = steps.all(children).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn all<T: DeserializeOwned + Send + 'static>(
         &self,

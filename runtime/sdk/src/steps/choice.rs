@@ -142,6 +142,15 @@ impl Steps {
     /// Sleeps for a duration or until a time, by the server's clock. The worker's slot is free in the meantime.
     ///
     /// If the time has already passed, the sleep ends immediately, as does a negative duration in the other SDKs.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Steps;
+    /// # use std::time::Duration;
+    /// # async fn example(steps: Steps) -> anyhow::Result<()> {
+    /// steps.sleep("cool-off", Duration::from_hours(24)).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn sleep(&self, name: impl Into<StepName>, when: impl Into<When>) -> StepFuture<()> {
         sleep(self.site(name.into()), when.into()).boxed()
@@ -162,6 +171,14 @@ impl Steps {
     ///
     /// If you change a [`Self::receive_within`] into this call, executions in which the step has already timed out have
     /// no message for it. Make `T` an `Option`, so that they get `None`.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Steps;
+    /// # async fn example(steps: Steps) -> anyhow::Result<()> {
+    /// let cents: u32 = steps.receive("payment", "paid").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn receive<T: DeserializeOwned + 'static>(
         &self,
@@ -179,6 +196,30 @@ impl Steps {
     }
 
     /// As [`Self::receive`], but returns none after a timeout.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Steps;
+    /// # use std::collections::BTreeSet;
+    /// # use std::time::Duration;
+    /// # async fn remind(_: &BTreeSet<String>) -> anyhow::Result<()> { Ok(()) }
+    /// // Collects votes, and reminds the missing voters after each day without a vote. For fixed times, compute
+    /// // the deadline in a step. Authenticate each voter before you call `client.send(id, "vote", &("ann", true))`.
+    /// async fn decide(mut missing: BTreeSet<String>, steps: Steps) -> anyhow::Result<bool> {
+    ///     let mut turn = 0;
+    ///     while !missing.is_empty() {
+    ///         turn += 1;
+    ///         match steps.receive_within::<(String, bool)>(("vote", turn), "vote", Duration::from_hours(24)).await? {
+    ///             None => steps.run(("remind", turn), |_| remind(&missing)).await?,
+    ///             Some((voter, approves)) => {
+    ///                 if missing.remove(&voter) && !approves {
+    ///                     return Ok(false);
+    ///                 }
+    ///             }
+    ///         }
+    ///     }
+    ///     Ok(true)
+    /// }
+    /// ```
     #[track_caller]
     pub fn receive_within<T: DeserializeOwned + 'static>(
         &self,
@@ -202,6 +243,19 @@ impl Steps {
     /// The branch that happened first wins, even if the handler runs much later. If you pass an error of [`Won::json`]
     /// on with `?`, it counts as a bug in the handler, so by default the execution parks once its retries are spent.
     /// See [`OnBug`](super::OnBug).
+    ///
+    /// ```
+    /// # use leasehold_sdk::Steps;
+    /// # use std::time::Duration;
+    /// # async fn example(steps: Steps) -> anyhow::Result<()> {
+    /// let branches = [("paid", steps.message("paid")), ("late", steps.timer(Duration::from_hours(1)))];
+    /// let won = steps.first("payment", branches).await?;
+    /// if won.name == "paid" {
+    ///     let cents: u32 = won.json()?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn first<K: Into<String>>(
         &self,

@@ -29,6 +29,14 @@ impl Steps {
     /// A message that does not decode is logged, and stays untaken. Under [`OnBug::Park`] it parks the execution.
     ///
     /// Later sends fail with `execution_not_active`, so the sender knows to start another execution.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Steps;
+    /// # async fn example(steps: Steps) -> anyhow::Result<()> {
+    /// let late_payments: Vec<u32> = steps.close("rest", "paid").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn close<T: DeserializeOwned + Send + 'static>(
         &self,

@@ -14,6 +14,20 @@ use std::fmt::{self, Display};
 /// The exception is a handler that catches it and then fails before its next step. That discards the stored error, so a
 /// retry of the task runs the step again with the same key. If the handler continues with another step, the step stays
 /// failed, even if a deploy later removes that code.
+///
+/// ```
+/// # use leasehold_sdk::{Steps, TaskDef};
+/// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+/// # async fn charge(_cents: u64, key: String) -> anyhow::Result<String> { Ok(key) }
+/// # async fn example(steps: Steps) -> anyhow::Result<()> {
+/// match steps.run("charge", |step| charge(4900, step.idempotency_key())).await {
+///     Ok(receipt) => println!("{receipt}"),
+///     Err(failed) if failed.category == "declined" => steps.call_task("invoice", MAIL, &"ann".into()).await?,
+///     Err(failed) => return Err(failed.into()),
+/// }
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StepFailed {

@@ -53,6 +53,15 @@ fn uuid_of(text: &str) -> String {
 }
 
 /// One try of a step, as its body sees it.
+///
+/// ```
+/// # use leasehold_sdk::{Step, Steps};
+/// # async fn charge(_cents: u64, key: String) -> anyhow::Result<String> { Ok(key) }
+/// # async fn example(steps: Steps) -> anyhow::Result<()> {
+/// let receipt = steps.run("charge", |step: Step| charge(4900, step.idempotency_key())).await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Step {
     pub(super) execution_id: ExecutionId,

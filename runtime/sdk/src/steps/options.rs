@@ -18,6 +18,15 @@ pub enum OnError {
 }
 
 /// The options of steps that set none. For each option a step overrides its task, and a task its worker.
+///
+/// ```
+/// # use leasehold_sdk::{StepDefaults, WorkerBuilder};
+/// # use std::time::Duration;
+/// # async fn example(worker: WorkerBuilder) -> anyhow::Result<()> {
+/// let worker = worker.step_defaults(StepDefaults::new().retries(10).timeout(Duration::from_secs(30)));
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug, Default)]
 #[must_use = "defaults do nothing until they are given to a task or a worker"]
 pub struct StepDefaults {
@@ -109,6 +118,14 @@ pub(super) const FAIL_ON_PURPOSE: &str =
 /// * An uncaught [`StepFailed`](super::StepFailed) for a message that does not decode.
 ///
 /// A [`HandlerError`] that the handler has built itself, as with `HandlerError::permanent`, is never a bug.
+///
+/// ```
+/// # use leasehold_sdk::{OnBug, WorkerBuilder};
+/// # async fn example(worker: WorkerBuilder) -> anyhow::Result<()> {
+/// let worker = worker.on_bug(OnBug::Fail);
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OnBug {

@@ -38,6 +38,17 @@ impl Steps {
     ///
     /// Calls on the handler's context, such as progress and frames, do not need it. Do not use `busy` or such calls in
     /// a race, because the order in which they finish is not stored.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Steps;
+    /// # use std::time::Duration;
+    /// # async fn warm_cache() {}
+    /// # async fn example(steps: Steps) -> anyhow::Result<()> {
+    /// let (slept, ()) = tokio::join!(steps.sleep("pause", Duration::from_mins(1)), steps.busy(warm_cache()));
+    /// slept?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn busy<T>(&self, future: impl Future<Output = T>) -> T {
         let _holding = self.run.hold(Hold::Busy);
         let output = future.await;

@@ -40,6 +40,16 @@ impl Steps {
     /// If new code adds a wait before the one at which the workflow is suspended, the original wait keeps its votes
     /// until the handler reaches it. Votes also survive a failure and a replay, but a workflow that was cancelled or
     /// expired before it read them asks again.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Steps, TimeoutBehavior, Wait};
+    /// # use std::time::Duration;
+    /// # async fn example(steps: Steps) -> anyhow::Result<()> {
+    /// let wait = Wait::approval().timeout(Duration::from_hours(48), TimeoutBehavior::AutoResumeWithTimeoutSignal);
+    /// let is_approved = steps.wait("sign-off", wait).await?.is_approved();
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn wait<'a, T: Tell + 'a>(
         &self,

@@ -76,6 +76,23 @@ impl Steps {
     ///
     /// A failed try is repeated by the [`StepDefaults`], and uses none of the execution's retries.
     /// A permanent error and the last error are a [`StepFailed`].
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Steps, TaskDef};
+    /// # use std::time::Duration;
+    /// # async fn charge(_cents: u64, key: String) -> anyhow::Result<String> { Ok(key) }
+    /// # async fn example(steps: Steps) -> anyhow::Result<()> {
+    /// const REFUND: TaskDef<String> = TaskDef::new("refund");
+    ///
+    /// let receipt = steps
+    ///     .run("charge", |step| charge(4900, step.idempotency_key()))
+    ///     .retries(10)
+    ///     .timeout(Duration::from_secs(30))
+    ///     .undo(|receipt| REFUND.child(receipt))
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn run<'a, T, E, Fut>(&self, name: impl Into<StepName>, body: impl FnMut(Step) -> Fut + Send + 'a) -> Run<'a, T>
     where
@@ -170,6 +187,15 @@ impl<'a, T> Run<'a, T> {
     ///
     /// Once this step has been tried, a step that failed after the reversed step stays failed, also in a parallel
     /// branch. To retry only such a branch, replay `--from` its failed step.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Steps;
+    /// # async fn refund(_: &str, _: String) -> anyhow::Result<()> { Ok(()) }
+    /// # async fn example(steps: Steps, receipt: &str) -> anyhow::Result<()> {
+    /// steps.run("refund", |step| refund(receipt, step.idempotency_key())).undoes("charge").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn undoes(mut self, step: impl Into<StepName>) -> Self {
         self.options.undoes.push(format!("{}{}", self.scope, step.into().0));
         self.shielded()

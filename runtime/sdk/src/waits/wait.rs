@@ -13,6 +13,17 @@ use std::future::Future;
 use std::time::Duration;
 
 /// A waitpoint with its token, which a client's `signal` needs. `Debug` does not show the token.
+///
+/// ```
+/// # use leasehold_sdk::{Issued, Steps, Wait};
+/// # async fn start_encoder(_: &Issued) -> anyhow::Result<()> { Ok(()) }
+/// # async fn example(steps: Steps) -> anyhow::Result<()> {
+/// // The encoder's callback passes the waitpoint to `client.signal`.
+/// let wait = Wait::callback().telling(async |waitpoints: Vec<Issued>| start_encoder(&waitpoints[0]).await);
+/// steps.wait("encoded", wait).await?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Issued {
     /// The execution that waits.

@@ -248,6 +248,15 @@ impl WorkerBuilder {
     ///
     /// The worker polls the task's lane, unless you set [`Self::lanes`]. It does not start if the handler takes a
     /// `Data<T>` that [`Self::data`] has not supplied.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{TaskDef, WorkerBuilder};
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// # async fn example(worker: WorkerBuilder) -> anyhow::Result<()> {
+    /// let worker = worker.task(MAIL, async |address: String| println!("mailing {address}"));
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn task<I, O, Args>(mut self, task: TaskDef<I, O>, handler: impl TaskHandler<I, O, Args>) -> Self {
         let mut options = (task.task_options)();
@@ -259,6 +268,14 @@ impl WorkerBuilder {
     /// Registers the handler of a kind; a later one takes the place of an earlier.
     ///
     /// Prefer [`Self::task`], unless you know the kind only at run time or the payload is not JSON.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{HandlerError, Json, Payload, WorkerBuilder};
+    /// # async fn example(worker: WorkerBuilder, kind: String) -> anyhow::Result<()> {
+    /// let worker = worker.on(kind, async |Payload(number): Payload<u64>| Ok::<_, HandlerError>(Json(number * 2)));
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn on<Marker>(mut self, kind: impl Into<Arc<str>>, handler: impl IntoHandler<Marker>) -> Self {
         self.handlers.add(kind.into(), handler.into_handler(), TaskOptions::new());
@@ -311,6 +328,16 @@ impl WorkerBuilder {
     ///
     /// A schedule that the owner declared earlier and that is missing here is retired.
     /// A second call adds to the set.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Schedule, TaskDef, WorkerBuilder};
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// # async fn example(worker: WorkerBuilder) -> anyhow::Result<()> {
+    /// let nightly = Schedule::cron("nightly", "30 2 * * *").submit_task(MAIL, &"team@example.com".into());
+    /// let worker = worker.schedules("billing", [nightly]);
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn schedules(mut self, owner: impl Into<String>, schedules: impl IntoIterator<Item = Schedule>) -> Self {
         self.schedules.add(owner.into(), schedules);
@@ -320,6 +347,22 @@ impl WorkerBuilder {
     /// Registers a method of a [durable actor](crate::durable); a later one takes the place of an earlier.
     ///
     /// The worker serves the lanes of its methods with a second set of slots, so tasks that ask cannot starve them.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{DurableActor, Me, Method, WorkerBuilder};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # const ADD: Method<Cart, String, usize> = Method::new("add");
+    /// # async fn example(worker: WorkerBuilder) -> anyhow::Result<()> {
+    /// async fn add(me: &mut Me<Cart>, item: String) -> anyhow::Result<usize> {
+    ///     me.items.push(item);
+    ///     Ok(me.items.len())
+    /// }
+    ///
+    /// let worker = worker.method(ADD, add);
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn method<A, I, O>(mut self, method: Method<A, I, O>, function: impl for<'a> MethodFn<'a, A, I, O>) -> Self
     where
@@ -333,6 +376,25 @@ impl WorkerBuilder {
     }
 
     /// Registers a method that takes [`Steps`](crate::Steps). Each of its runs starts from the stored state.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{DurableActor, Me, Method, Steps, WorkerBuilder};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # async fn charge(_cents: u64, key: String) -> anyhow::Result<String> { Ok(key) }
+    /// # async fn example(worker: WorkerBuilder) -> anyhow::Result<()> {
+    /// const PAY: Method<Cart, u64, String> = Method::new("pay");
+    ///
+    /// async fn pay(me: &mut Me<Cart>, cents: u64, steps: Steps) -> anyhow::Result<String> {
+    ///     let receipt = steps.run("charge", |step| charge(cents, step.idempotency_key())).await?;
+    ///     me.items.clear();
+    ///     Ok(receipt)
+    /// }
+    ///
+    /// let worker = worker.method_with_steps(PAY, pay);
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn method_with_steps<A, I, O>(
         mut self,
@@ -354,6 +416,20 @@ impl WorkerBuilder {
     }
 
     /// Registers a method that touches nothing but `me`. Up to 64 such messages of a key share one commit.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{DurableActor, Method, WorkerBuilder};
+    /// # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart { items: Vec<String> }
+    /// # impl DurableActor for Cart { const NAME: &str = "cart"; }
+    /// # const ADD: Method<Cart, String, usize> = Method::new("add");
+    /// # async fn example(worker: WorkerBuilder) -> anyhow::Result<()> {
+    /// let worker = worker.pure_method(ADD, |me, item| {
+    ///     me.items.push(item);
+    ///     Ok(me.items.len())
+    /// });
+    /// # Ok(())
+    /// # }
+    /// ```
     #[must_use]
     pub fn pure_method<A, I, O>(
         mut self,

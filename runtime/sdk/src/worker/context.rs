@@ -5,6 +5,14 @@ use leasehold_actors::apps::fleet::HandlerContext;
 use std::ops::Deref;
 
 /// A handler's argument that reports progress and reads the engine's time. A remote worker has none.
+///
+/// ```
+/// # use leasehold_sdk::Context;
+/// async fn export(_: (), context: Context) -> anyhow::Result<()> {
+///     context.progress(Some(50), Some("writing the rows".into())).await?;
+///     Ok(())
+/// }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Context(pub HandlerContext);
 

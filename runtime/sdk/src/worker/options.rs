@@ -5,6 +5,11 @@ use crate::task_defaults::Definition;
 
 /// The options of one handler, for [`TaskDef::task_options`](crate::TaskDef::task_options).
 /// They override those of its worker.
+///
+/// ```
+/// # use leasehold_sdk::{OnBug, TaskDef, TaskOptions};
+/// const ORDER: TaskDef<u64> = TaskDef::new("order").task_options(|| TaskOptions::new().on_bug(OnBug::Fail));
+/// ```
 #[derive(Clone, Debug, Default)]
 #[must_use = "options do nothing until they are given to a worker"]
 pub struct TaskOptions {

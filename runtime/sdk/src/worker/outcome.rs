@@ -187,6 +187,24 @@ impl<T: IntoOutcome, E: Into<HandlerError>> IntoOutcome for Result<T, E> {
 ///     Ok(())
 /// }
 /// ```
+///
+/// With your own error type:
+///
+/// ```
+/// use leasehold_sdk::{HandlerError, StepFailed};
+///
+/// #[derive(Debug, thiserror::Error)]
+/// enum ShopError {
+///     #[error("the bank is unreachable")]
+///     Bank(#[from] std::io::Error), // is retried
+///
+///     #[error("{}", HandlerError::permanent(format!("card declined: {}", .0)).with_category("declined"))]
+///     Declined(String), // is not retried
+///
+///     #[error(transparent)]
+///     Step(#[from] StepFailed), // keeps the step's category, and does not run the step again
+/// }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HandlerError {
     message: String,

@@ -12,6 +12,18 @@ impl WorkerBuilder {
     /// If the server later rejects the worker, as for a wrong token, the worker logs that and stops. `run`
     /// returns that error instead.
     ///
+    /// ```
+    /// # use leasehold_sdk::{TaskDef, WorkerBuilder};
+    /// # use std::time::Duration;
+    /// # const MAIL: TaskDef<String> = TaskDef::new("mail");
+    /// # async fn mail(_: String) {}
+    /// # async fn example(builder: WorkerBuilder) -> anyhow::Result<()> {
+    /// let worker = builder.task(MAIL, mail).start().await?;
+    /// worker.drain(Duration::from_secs(15)).await;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     ///
     /// `invalid_input` or `invalid_capabilities` for an invalid option, `unavailable` if the node is not running, and

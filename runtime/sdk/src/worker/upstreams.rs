@@ -21,6 +21,13 @@ use std::collections::BTreeMap;
 /// Read that result from `/v1/executions/{E}/result`.
 ///
 /// The methods return permanent errors, except that a value of the wrong type is a transient error.
+///
+/// ```
+/// # use leasehold_sdk::{HandlerError, Json, Upstreams};
+/// async fn report(upstreams: Upstreams) -> Result<Json<u64>, HandlerError> {
+///     Ok(Json(upstreams.result::<u64>("europe")? + upstreams.result::<u64>("asia")?))
+/// }
+/// ```
 #[derive(Clone, Debug, Deserialize)]
 pub struct Upstreams {
     payload: Box<RawValue>,

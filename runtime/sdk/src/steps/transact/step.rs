@@ -96,6 +96,18 @@ impl Steps {
     ///
     /// On SQLite, a worker that freezes inside the transaction holds the write lock until it resumes or dies. Other
     /// steps then fail after SQLite's `busy_timeout`, and each failure uses a retry.
+    ///
+    /// ```
+    /// # use leasehold_sdk::Steps;
+    /// # async fn example(steps: Steps, pool: sqlx::SqlitePool) -> anyhow::Result<()> {
+    /// async fn insert_booking(tx: &mut sqlx::SqliteConnection) -> sqlx::Result<i64> {
+    ///     sqlx::query_scalar("INSERT INTO bookings (guest) VALUES ('Ann') RETURNING id").fetch_one(tx).await
+    /// }
+    ///
+    /// let id = steps.transact("book", &pool, async |mut tx| insert_booking(&mut tx).await).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     #[track_caller]
     pub fn transact<'a, DB, T, E, Fut>(
         &self,

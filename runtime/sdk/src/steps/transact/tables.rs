@@ -23,6 +23,14 @@ pub(super) fn execution_text(id: ExecutionId, created_at: TimestampMs) -> String
 ///
 /// The database user needs the `UPDATE` privilege on both tables. Without it, unrelated steps of TypeScript workers
 /// conflict at the isolation level `SERIALIZABLE`, and a body that wrongly commits the transaction may run again.
+///
+/// ```
+/// # use leasehold_sdk::transact::create_tables;
+/// # async fn example(pool: sqlx::SqlitePool) -> anyhow::Result<()> {
+/// create_tables(&pool).await?;
+/// # Ok(())
+/// # }
+/// ```
 pub async fn create_tables<DB: Database>(pool: &Pool<DB>) -> sqlx::Result<()> {
     let mut transaction = pool.begin_with(DB::BEGIN).await?;
     if DB::IS_POSTGRES {
@@ -41,6 +49,15 @@ pub async fn create_tables<DB: Database>(pool: &Pool<DB>) -> sqlx::Result<()> {
 ///
 /// It keeps the rows of failed executions, because a replay may need them. If a frozen worker resumes after its
 /// execution's rows have been pruned, it may commit a step a second time.
+///
+/// ```
+/// # use leasehold_sdk::Client;
+/// # use leasehold_sdk::transact::prune;
+/// # async fn example(client: Client, pool: sqlx::SqlitePool) -> anyhow::Result<()> {
+/// let deleted = prune(client.engine(), &pool).await?;
+/// # Ok(())
+/// # }
+/// ```
 pub async fn prune<DB: Database>(engine: &dyn Engine, pool: &Pool<DB>) -> Result<u64, PruneError> {
     let horizon = engine.server_time_ms().await.map_err(PruneError::Engine)?.minus(KEPT_MS);
     let mut after = String::new();
