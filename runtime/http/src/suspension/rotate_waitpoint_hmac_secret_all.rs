@@ -14,6 +14,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use leasehold_contract::{PartitionRotation, RotateHmacSecret};
+use leasehold_core::error::{EngineError, ValidationKind};
 use leasehold_wire::{RotateWaitpointHmacSecretAllAnswer, RotateWaitpointHmacSecretAllRequest, RotationView};
 use std::time::Duration;
 
@@ -27,6 +28,25 @@ fn view(PartitionRotation { partition, result }: PartitionRotation) -> RotationV
         Ok(result) => RotationView::Accepted { partition, result },
         Err(error) => RotationView::Refused { partition, error: Box::new(Refusal::from(error).into()) },
     }
+}
+
+/// Returns true if a partition has rejected the key itself: it is malformed, or its id belongs to another secret.
+fn is_callers_mistake(error: &EngineError) -> bool {
+    match error.root() {
+        EngineError::Validation { kind, .. } => *kind != ValidationKind::Corruption,
+        other => matches!(other, EngineError::Conflict { .. }),
+    }
+}
+
+/// Returns the response for a rotation that has failed in every partition.
+fn refusal(error: EngineError) -> Refusal {
+    let status = match error.root() {
+        _ if is_callers_mistake(&error) => StatusCode::BAD_REQUEST,
+        // The stored key ring cannot be read.
+        EngineError::Validation { .. } => StatusCode::INTERNAL_SERVER_ERROR,
+        _ => return error.into(),
+    };
+    Refusal::from(error).with_status(status)
 }
 
 pub(crate) async fn handle(
@@ -60,7 +80,7 @@ pub(crate) async fn handle(
     }
 
     // If every partition rejects the key itself, that is the caller's mistake and needs no log line.
-    if let Some(error) = first_error.as_ref().filter(|error| answer.rotated > 0 || error.is_retryable()) {
+    if let Some(error) = first_error.as_ref().filter(|error| answer.rotated > 0 || !is_callers_mistake(error)) {
         tracing::warn!(
             partitions = ?answer.failed,
             %error,
@@ -70,8 +90,7 @@ pub(crate) async fn handle(
     }
 
     match first_error.filter(|_| !request.per_partition) {
-        Some(error) if answer.rotated == 0 && error.is_retryable() => Err(error.into()),
-        Some(error) if answer.rotated == 0 => Err(Refusal::from(error).with_status(StatusCode::BAD_REQUEST)),
+        Some(error) if answer.rotated == 0 => Err(refusal(error)),
         _ => Ok(Json(answer)),
     }
 }
@@ -126,6 +145,19 @@ mod tests {
         let answer = rotate(&api, json!({"new_kid": "k1", "new_secret_hex": "cd".repeat(32)})).await;
         assert_eq!(answer.status, StatusCode::OK, "{}", answer.body);
         assert_eq!(answer.body, json!({"rotated": PARTITIONS - 1, "failed": [home], "new_kid": "k1"}));
+    }
+
+    #[test]
+    fn a_fault_of_the_server_is_not_blamed_on_the_request() {
+        use axum::response::IntoResponse;
+        use leasehold_core::error::EngineError;
+        for (error, status) in [
+            (EngineError::corruption("keyring", "kid", "?"), StatusCode::INTERNAL_SERVER_ERROR),
+            (EngineError::OutcomeUnknown { op: "rotate" }, StatusCode::SERVICE_UNAVAILABLE),
+            (EngineError::PartitionUnavailable { partition: 1, retry_after_ms: 5 }, StatusCode::SERVICE_UNAVAILABLE),
+        ] {
+            assert_eq!(super::refusal(error).into_response().status(), status);
+        }
     }
 
     #[tokio::test]
