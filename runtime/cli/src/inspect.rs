@@ -222,7 +222,7 @@ impl Facts {
             self.add("lease expires", &time::utc(lease.expires_at));
         }
         if let Some(bytes) = result {
-            let text = output::shortened(&String::from_utf8_lossy(bytes), RESULT_CHARS);
+            let text = output::shortened(&leasehold_input::unescaped(&String::from_utf8_lossy(bytes)), RESULT_CHARS);
             self.add("result", &format!("{} bytes: {text}", bytes.len()));
         }
     }

@@ -127,7 +127,7 @@ fn detail(entry: &StepEntry) -> String {
         taken.map(|seq| format!("took {} {seq}", if is_message { "message" } else { "entry" })),
         entry.floor.map(|_| "restart".to_owned()).or_else(|| entry.from.map(|seq| format!("all steps from {seq}"))),
         entry.names.as_ref().map(|names| short(&format!("{names:?}"))),
-        value.filter(|_| !is_message).map(|json| short(&String::from_utf8_lossy(json))),
+        value.filter(|_| !is_message).map(|json| short(&leasehold_input::unescaped(&String::from_utf8_lossy(json)))),
         entry.value_base64.as_ref().map(|binary| format!("{} bytes", binary.bytes().len())),
         entry.category.as_ref().map(|category| format!("[{category}]")),
         entry.reason.as_deref().map(readable).map(short),

@@ -44,7 +44,7 @@ pub(crate) async fn errors(server: Server, fields: Value, as_json: bool) -> Resu
     }
 
     let now = server.now().await?.0;
-    let mut table = Table::new(["#", "FAILED", "RETRIED", "TREND", "LAST", "KIND", "LANES", "ERROR"]);
+    let mut table = Table::new(["#", "FAILURES", "RETRIES", "TREND", "LAST", "KIND", "LANES", "ERROR"]);
     for (number, group) in (1..).zip(&page.items) {
         // Merge the five-minute counts into at most `TREND_CHARS` bars, starting from the newest.
         let steps = group.trend.rchunks(group.trend.len().div_ceil(TREND_CHARS).max(1)).rev();

@@ -44,7 +44,7 @@ impl WorkersArgs {
         if self.connection.json {
             output::json(&serde_json::json!(all));
         } else if all.items.is_empty() {
-            output::note("no worker is registered");
+            output::note(&self.none());
         } else {
             let mut table = Table::new(["INSTANCE", "BUSY", "VERSION", "LANES", "CAPABILITIES", "KINDS"]);
             for worker in &all.items {
@@ -53,6 +53,15 @@ impl WorkersArgs {
             output::data(&table.to_string());
         }
         Ok(())
+    }
+
+    /// Says what an empty list means under the given filters.
+    fn none(&self) -> String {
+        let lane = self.lane.as_ref().map_or_default(|lane| format!(" for the lane {lane}"));
+        let namespace = self.namespace.as_ref().map_or_default(|name| {
+            format!(" in the namespace {name}; workers of other namespaces may still run its work")
+        });
+        format!("no worker is registered{lane}{namespace}")
     }
 }
 

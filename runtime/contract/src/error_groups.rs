@@ -74,7 +74,7 @@ pub struct ErrorGroup {
     pub pattern: String,
     /// True if the executions are undos.
     pub is_undo: bool,
-    /// The number of executions that failed permanently or expired.
+    /// The number of permanent failures and expiries. A replay does not lower it.
     pub failed: u64,
     /// The number of other failed attempts, plus `step_tries`.
     pub retried: u64,

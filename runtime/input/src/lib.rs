@@ -20,6 +20,7 @@ mod policy;
 mod priority;
 mod text;
 mod time;
+mod unescape;
 mod whole;
 
 pub use attach::attach_limits;
@@ -33,6 +34,7 @@ pub use policy::policy;
 pub use priority::priority;
 pub use text::{TextReader, json_bytes, text};
 pub use time::{Instant, duration, instant, instant_ms, rfc3339};
+pub use unescape::unescaped;
 
 use leasehold_core::error::EngineError;
 

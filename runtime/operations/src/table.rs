@@ -1072,27 +1072,27 @@ macro_rules! operations { ($then:ident) => { $then! {
         /// Show an API key, without its secret.
         call get_api_key(args: GetApiKey) -> ApiKeyView:
             GET "/v1/api-keys/{key}"
-            [needs(Admin, Server), topic(access), cli("api-key show"), names(Label(&args.key))];
+            [needs(Admin, Server), topic(access), cli("api-key show"), names(ApiKey(&args.key))];
         /// Change the lanes, limits, ceilings, groups or expiry of an API key.
         ///
         /// The change reaches every node within five seconds. Existing work and schedules keep their limits.
         call update_api_key(args: UpdateApiKey) -> ApiKeyView:
             POST "/v1/api-keys/{key}/update"
             [needs(Admin, Server), topic(access), repeatable, cli("api-key update"),
-             names(whole(&args), Label(&args.key))];
+             names(whole(&args), ApiKey(&args.key))];
         /// Give an API key a new secret.
         ///
         /// The old secret works for another day. One from an earlier rotation ends at once.
         call rotate_api_key(args: RotateApiKey) -> ApiKeyIssued:
             POST "/v1/api-keys/{key}/rotate"
             [needs(Admin, Server), issues_key, topic(access), cli("api-key rotate"),
-             names(whole(&args), Label(&args.key))];
+             names(whole(&args), ApiKey(&args.key))];
         /// Delete an API key.
         ///
         /// Every node rejects the key within five seconds. The work and schedules created with it continue.
         call revoke_api_key(args: RevokeApiKey) -> ApiKeyView:
             DELETE "/v1/api-keys/{key}"
-            [needs(Admin, Server), topic(access), cli("api-key revoke"), names(Label(&args.key))];
+            [needs(Admin, Server), topic(access), cli("api-key revoke"), names(ApiKey(&args.key))];
         /// List the audited calls, newest first.
         ///
         /// A page reads at most 10,000 entries. It may be short although more follow.

@@ -5,6 +5,7 @@ use crate::services::limits::pages::page_limit;
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{ApiKeyPage, ApiKeyView, AuditPage, EngineError, EngineResult, ListApiKeys, ListAudit};
 use leasehold_core::access::{ApiKey, ApiKeyName, AuditEntry, AuditId, AuditRange};
+use leasehold_core::ids::{BudgetId, QuotaPolicyId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Record, RecordKey, RecordKind};
 use leasehold_core::time::TimestampMs;
@@ -112,6 +113,11 @@ pub(crate) async fn list_audit(engine: &EngineHandle, args: ListAudit) -> Engine
     let after = after.map(|number| AuditEntry::key_of(AuditId(number)));
 
     let fits = |wanted: Option<&str>, found: &str| wanted.is_none_or(|wanted| found.eq_ignore_ascii_case(wanted));
+    // An entry names a budget or a quota policy by its id, which is derived from its name.
+    let wanted = args.target.as_deref().unwrap_or_default();
+    let limits =
+        [BudgetId::resolve(wanted).map(|id| id.to_string()), QuotaPolicyId::resolve(wanted).map(|id| id.to_string())];
+    let is_target = |part: &str| fits(args.target.as_deref(), part) || limits.iter().flatten().any(|id| id == part);
     let is_wanted = |record: &Record| {
         let entry = record.named::<AuditEntry>()?;
         if args.since.is_some_and(|since| entry.at < since.0) {
@@ -121,7 +127,7 @@ pub(crate) async fn list_audit(engine: &EngineHandle, args: ListAudit) -> Engine
         let target = entry.call.target.as_deref().unwrap_or_default();
         let is_match = fits(args.caller.as_deref(), &entry.call.caller)
             && fits(args.operation.as_deref(), &entry.call.operation)
-            && target.split(' ').chain([target]).any(|part| fits(args.target.as_deref(), part));
+            && target.split(' ').chain([target]).any(is_target);
         Some(is_match)
     };
 

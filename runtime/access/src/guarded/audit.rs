@@ -9,7 +9,7 @@
 use super::subject::Name;
 use super::{Checked, Guarded};
 use crate::access::OpenAuditEntry;
-use leasehold_contract::{AuditView, CommandSource, EngineResult, ListAudit, Reads};
+use leasehold_contract::{AuditView, CommandSource, EngineResult, GetApiKey, ListAudit, Reads};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::{Rfc3339, TimestampMs};
 use leasehold_platform::Entropy;
@@ -58,6 +58,10 @@ impl Checked {
                 Name::Budget(id) => target.push(id.to_string()),
                 Name::Quota(id) => target.push(id.to_string()),
                 Name::Label(text) => target.push(text.to_string()),
+                Name::ApiKey(given) => {
+                    target.extend(self.name_of_key(given).await?);
+                    target.push((*given).to_owned());
+                }
                 Name::Job(id) => target.push(id.get_or_insert_with(|| self.access.0.entropy.uuid().into()).to_string()),
                 Name::Change(json) => change = Some(&*json),
                 Name::Scope(_)
@@ -76,6 +80,16 @@ impl Checked {
             None => String::new(),
         };
         self.access.begin_audit(&self.caller, operation, target.join(" "), &detail).await
+    }
+
+    /// Returns the name of an API key that a call gives by its id, so that the name finds all entries about the key.
+    async fn name_of_key(&self, given: &str) -> EngineResult<Option<String>> {
+        match self.engine().get_api_key(GetApiKey::new(given)).await {
+            Ok(key) => Ok(Some(key.name).filter(|name| name != given)),
+            // There is no such key, which the call itself will report.
+            Err(error) if error.root().code() == "invalid_input" => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     /// Audits a change of schedules after it was made. The change cannot be undone, so a failure is only logged.

@@ -33,7 +33,7 @@
 //!   submit is left out, and the worker logs a warning.
 //! * Using `debounce` or `replace`: the lane of the existing execution must be allowed too. If that execution does not
 //!   have the key's limits, a debounce replaces the execution instead of updating it.
-//! * Triggering, backfilling or resuming a schedule: the work that the schedule submits must have the key's limits, and
+//! * Triggering, backfilling, pausing or resuming a schedule: the work that it submits must have the key's limits, and
 //!   stay within its maximum priority and retention.
 //! * Adding a flow member or a dependency, or changing a join: the waiting member must have the key's limits.
 //! * Completing a flow member without its lease: its lane must be allowed, because other members receive its result.

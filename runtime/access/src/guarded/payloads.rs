@@ -4,8 +4,8 @@
 
 use super::Checked;
 use leasehold_contract::{
-    ApprovalPage, DeleteSchedule, EngineResult, GetSchedule, ListApprovals, ListSteps, PauseSchedule, ScheduleAnswer,
-    StepPage, SuspensionView,
+    ApprovalPage, DeleteSchedule, EngineResult, GetSchedule, ListApprovals, ListSteps, ScheduleAnswer, StepPage,
+    SuspensionView,
 };
 use leasehold_core::ids::ExecutionId;
 use leasehold_operations::Scope;
@@ -57,10 +57,6 @@ impl Checked {
 
     pub(super) async fn delete_schedule(&self, args: DeleteSchedule) -> EngineResult<ScheduleAnswer> {
         Ok(self.shown_schedule(self.engine().delete_schedule(args).await?))
-    }
-
-    pub(super) async fn pause_schedule(&self, args: PauseSchedule) -> EngineResult<ScheduleAnswer> {
-        Ok(self.shown_schedule(self.engine().pause_schedule(args).await?))
     }
 
     pub(super) async fn list_approvals(&self, args: ListApprovals) -> EngineResult<ApprovalPage> {

@@ -1,7 +1,7 @@
 //! Checks the calls that define a schedule or make it run, and audits changed definitions.
 //!
 //! A schedule's target is the execution or flow that it submits. Defining a schedule checks the target as [new
-//! work](super::work). Triggering, backfilling or resuming it checks the stored target.
+//! work](super::work). Triggering, backfilling, pausing or resuming it checks the stored target.
 //!
 //! A [confined caller](crate#terms) must not use a schedule to run work that it could not submit directly.
 
@@ -9,9 +9,9 @@ use super::Checked;
 use super::subject::Name::{Change, Label, Namespace};
 use super::work::{NewWork, malformed};
 use leasehold_contract::{
-    BackfillSchedule, DeclareSchedules, EngineResult, GetSchedule, PutSchedule, ResumeSchedule, ScheduleAnswer,
-    ScheduleBackfilled, ScheduleOutcome, ScheduleTriggered, ScheduledExecution, ScheduledFlow, SchedulesDeclared,
-    TriggerSchedule,
+    BackfillSchedule, DeclareSchedules, EngineResult, GetSchedule, PauseSchedule, PutSchedule, ResumeSchedule,
+    ScheduleAnswer, ScheduleBackfilled, ScheduleOutcome, ScheduleTriggered, ScheduledExecution, ScheduledFlow,
+    SchedulesDeclared, TriggerSchedule,
 };
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -105,6 +105,14 @@ impl Checked {
             return Ok(ScheduleBackfilled::new(ScheduleOutcome::NotFound));
         }
         self.engine().backfill_schedule(args).await
+    }
+
+    /// Checks the target too, so that a caller cannot pause a schedule that it may not resume.
+    pub(super) async fn pause_schedule(&self, args: PauseSchedule) -> EngineResult<ScheduleAnswer> {
+        if !self.may_run(&args.name).await? {
+            return Ok(ScheduleAnswer::new(ScheduleOutcome::NotFound));
+        }
+        Ok(self.shown_schedule(self.engine().pause_schedule(args).await?))
     }
 
     pub(super) async fn resume_schedule(&self, args: ResumeSchedule) -> EngineResult<ScheduleAnswer> {

@@ -72,6 +72,8 @@ pub(super) enum Name<'a> {
     Everything(&'static str),
     /// Text for the target of the audit entry. It is not checked.
     Label(&'a (dyn Display + Sync)),
+    /// The name or id of an API key, for the target of the audit entry. It is not checked.
+    ApiKey(&'a str),
     /// The id of a new bulk job. If it is absent, the audit generates it, so that the entry can name the job.
     Job(&'a mut Option<BulkId>),
     /// A JSON object that describes the change in the audit entry. It must contain no payload and no secret.
@@ -160,7 +162,7 @@ impl Checked {
         let is_input = matches!(name, Name::Input(_));
 
         match name {
-            Name::Scope(_) | Name::Label(_) | Name::Job(_) | Name::Change(_) => {}
+            Name::Scope(_) | Name::Label(_) | Name::ApiKey(_) | Name::Job(_) | Name::Change(_) => {}
             Name::Input(id) | Name::Output(id) => {
                 match self.engine().read_execution_info(*id).await?.filter(|found| self.caller.sees(found)) {
                     Some(found) if is_input => self.check_could_create(&found).await?,

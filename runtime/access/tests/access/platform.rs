@@ -118,8 +118,8 @@ impl Round {
     fn on_schedules(self) -> Vec<Try> {
         let calls = |(name, code)| {
             let backfill = BackfillSchedule::new(name, self.1.minus(2000), self.1);
-            [TriggerSchedule::new(name).into(), ResumeSchedule::new(name).into(), backfill.into()]
-                .map(|call| (call, code))
+            let (pause, resume) = (PauseSchedule::new(name), ResumeSchedule::new(name));
+            [TriggerSchedule::new(name).into(), pause.into(), resume.into(), backfill.into()].map(|call| (call, code))
         };
         [("billing", "lane_refused"), ("mail", "limit_refused"), ("absent", "ok")].into_iter().flat_map(calls).collect()
     }

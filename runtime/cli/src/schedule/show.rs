@@ -151,7 +151,7 @@ fn definition(answer: &ScheduleAnswer, schedule: &ScheduleView) -> Vec<(&'static
 
     let counts = schedule.counts;
     let times = format!(
-        "{} started, {} skipped, {} missed, {} refused",
+        "{} started, {} skipped, {} missed, {} refused (without triggers and backfills)",
         counts.started, counts.skipped, counts.missed, counts.refused
     );
     pairs.push(("times", times));

@@ -26,7 +26,7 @@ pub struct MailboxView {
     pub messages: Vec<ExecutionId>,
     /// The pause.
     pub paused: Option<MailboxPauseView>,
-    /// Since when the mailbox has been paused, or known to be blocked by its first message.
+    /// Since when the mailbox has been paused, or blocked by its first message. A block shows after five minutes.
     pub stuck_since: Option<Rfc3339>,
     /// True if the actor has a stored state.
     pub has_state: bool,

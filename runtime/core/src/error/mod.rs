@@ -312,10 +312,10 @@ fn exhausted(pool: &str, max: u64) -> String {
 fn contention(kind: &ContentionKind) -> String {
     let detail = match kind {
         ContentionKind::ExecutionNotActive(at) if at.lifecycle_phase == LifecyclePhase::Terminal => {
-            format!("it ended as {} under lease epoch {}", at.terminal_outcome.as_str(), at.lease_epoch)
+            format!("it ended as {}", at.terminal_outcome.as_str())
         }
         ContentionKind::ExecutionNotActive(at) => {
-            format!("it is {}, its last lease epoch is {}", at.lifecycle_phase.as_str(), at.lease_epoch)
+            format!("it is {}", at.lifecycle_phase.as_str())
         }
         _ => String::new(),
     };

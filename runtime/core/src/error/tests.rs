@@ -83,11 +83,11 @@ fn every_error_begins_with_its_code() {
         ),
         (
             not_active(LifecyclePhase::Terminal, TerminalOutcome::Success),
-            "execution_not_active: the execution is not active: it ended as success under lease epoch 4",
+            "execution_not_active: the execution is not active: it ended as success",
         ),
         (
             not_active(LifecyclePhase::Runnable, TerminalOutcome::None),
-            "execution_not_active: the execution is not active: it is runnable, its last lease epoch is 4",
+            "execution_not_active: the execution is not active: it is runnable",
         ),
         (
             ConflictKind::RotationConflict("k1".to_owned()).into(),

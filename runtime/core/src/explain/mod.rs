@@ -28,6 +28,7 @@ pub use around::{lack_of_workers, lane_stop};
 pub use brief::{due_at, waiting};
 pub use cause::{Cause, Need, Topic};
 pub use mailbox::{actor_command, mailbox_pause};
+pub use own::is_waitpoint_detail;
 pub use review::Review;
 pub use tree::{Tree, has_failed, needs_review};
 

@@ -143,7 +143,7 @@ fn suspended(execution: &Execution, suspension: &Suspension) -> Blocker {
     let lacks = |what| format!("it needs {missing} more {what}{} at {waitpoints}", if missing == 1 { "" } else { "s" });
 
     let resume = |cause, owner, detail| Blocker::new(cause, owner, detail).help(&["resume", &id]);
-    let detail = execution.blocking_detail.as_deref();
+    let detail = execution.blocking_detail.as_deref().filter(|detail| !is_waitpoint_detail(detail));
     let mut blocker = match (&suspension.reason, open.first()) {
         (SuspensionReason::WaitingForOperatorReview, _) => {
             resume(Cause::NeedsReview, OPERATOR, "it needs a review by an operator").because(detail)
@@ -291,4 +291,9 @@ fn upstreams(cause: Cause, owner: &str, verb: &str, facts: &Facts) -> Vec<Blocke
         Blocker::new(cause, owner, detail).help(&["flow", "show", &flow.flow_id.to_string()])
     });
     named.chain(rest).collect()
+}
+
+/// Returns true for the `blocking_detail` that a suspension gets by default. It has only ids and codes, for programs.
+pub fn is_waitpoint_detail(detail: &str) -> bool {
+    detail.starts_with("suspended: waitpoint ")
 }

@@ -20,8 +20,8 @@
 //! | `live_actor_missing` | For a minute, a node has owned keys of a kind of live actor that it has not registered |
 //! | `work_stranded` | A workflow waits for a child that a Valkey Cluster has lost |
 //! | `undo_failed` | A workflow has finished, but a step is not reversed because its undo failed |
-//! | `undo_error` | An undo has failed in the last 10 to 15 minutes |
-//! | `kind_failing` | A task fails often |
+//! | `undo_error` | An undo has failed in the last 10 to 15 minutes, and has not been replayed |
+//! | `kind_failing` | A task fails often, unless all its failed executions have been replayed |
 //! | `schedule_failed` | The last finished run of a schedule has failed or expired |
 //! | `mailbox_paused` | A failed message has paused a mailbox. If an operator paused it, this is a warning |
 //!
@@ -68,6 +68,7 @@ mod missing_kinds;
 pub(crate) mod overdue;
 pub(crate) mod progress;
 mod records;
+mod repaired;
 mod restarts;
 mod wait_messages;
 pub(crate) mod waits;

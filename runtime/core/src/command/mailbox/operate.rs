@@ -11,7 +11,7 @@ use crate::command::{
 };
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
-use crate::mailbox::{LiveClaim, Mailbox, MailboxAddress, MailboxPause, PoisonChoice};
+use crate::mailbox::{LiveClaim, Mailbox, MailboxAddress, MailboxPause, PoisonChoice, STUCK_MS};
 use crate::view::View;
 use std::sync::Arc;
 
@@ -120,10 +120,13 @@ impl PartitionRule for LookAtMailbox {
         }
 
         // `look` holds the time of this check, and the message that was first when the check was scheduled.
-        let Some((_, front)) = mailbox.look.take_if(|(at, _)| *at <= now) else { return Ok(()) };
+        let Some((due, front)) = mailbox.look.take_if(|(at, _)| *at <= now) else { return Ok(()) };
         // A long-running message is stuck only if others wait behind it, or if it has failed a try.
         if mailbox.front() == Some(front) && (mailbox.count > 1 || mailbox.has_failed) {
-            mailbox.mark_stuck(view, now);
+            // The front may have started well before the check was scheduled. A replay keeps its first run's start.
+            let scheduled = due.minus(STUCK_MS);
+            let started = view.find_execution(front).and_then(|one| one.started_at.filter(|_| one.replay_count == 0));
+            mailbox.mark_stuck(view, started.map_or(scheduled, |at| at.min(scheduled)), now);
         }
         Ok(mailbox.close(view, now)?)
     }

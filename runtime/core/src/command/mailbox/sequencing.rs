@@ -225,7 +225,7 @@ impl Mailbox {
         let poison = pause.poison;
         let reason = pause.reason.clone();
         view.notify(pause.since, Notice::MailboxPaused { namespace, name, key, poison, reason });
-        self.mark_stuck(view, pause.since);
+        self.mark_stuck(view, pause.since, pause.since);
         self.pause = Some(pause);
     }
 
@@ -238,11 +238,12 @@ impl Mailbox {
         }
     }
 
-    pub(super) fn mark_stuck(&mut self, view: &mut View<'_>, now: TimestampMs) {
+    /// Records that the mailbox has stood still from `since` on, unless it is already stuck.
+    pub(super) fn mark_stuck(&mut self, view: &mut View<'_>, since: TimestampMs, now: TimestampMs) {
         if self.stuck_since.is_none() {
             let MailboxAddress { namespace, name, key } = self.address.clone();
             view.notify(now, Notice::MailboxStuck { namespace, name, key, front: self.front() });
-            self.stuck_since = Some(now);
+            self.stuck_since = Some(since);
         }
     }
 
