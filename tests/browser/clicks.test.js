@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { Wait } from "../../sdks/typescript/dist/index.js";
-import { launch, logIn, tab } from "./chromium.js";
+import { DESK, launch, logIn, PHONE, tab } from "./chromium.js";
 import { ROOT_KEY, server, until } from "./servers.js";
 import { waitingMedia } from "./shop.js";
 
@@ -82,6 +82,25 @@ test("an answered card keeps its place under the pointer", async (t) => {
   await until("the card has gone", async () => (await places()).length === 2);
   assert.deepEqual(page.faults, []);
 });
+
+for (const [screen, viewport] of Object.entries({ desk: DESK, phone: PHONE })) {
+  test(`the message after a vote leaves the last card's buttons free on a ${screen}`, async (t) => {
+    const shop = await inbox(t, 12);
+    const page = await visit(t, shop, { viewport });
+    await page.goto(`${shop.url}/ui/approvals`);
+    await page.button("Approve").click();
+    await page.locator("#said .card").waitFor();
+    const last = page.locator("article").last();
+    const covered = await last.locator(".button").evaluateAll((buttons) => {
+      document.documentElement.scrollTo({ top: document.documentElement.scrollHeight, behavior: "instant" });
+      const said = document.querySelector("#said .card").getBoundingClientRect();
+      const overlaps = (box) =>
+        box.left < said.right && said.left < box.right && box.top < said.bottom && said.top < box.bottom;
+      return buttons.map((button) => overlaps(button.getBoundingClientRect()));
+    });
+    assert.deepEqual(new Set(covered), new Set([false]));
+  });
+}
 
 test("it opens a question without answering or closing it, and sends each form once", async (t) => {
   const shop = await server(t);

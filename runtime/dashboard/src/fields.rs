@@ -32,6 +32,11 @@ impl Fields {
         self.raw(name).map(str::trim).filter(|value| !value.is_empty())
     }
 
+    /// Like [`Self::get`], but keeps the space, so that the line numbers in an error match the text area.
+    pub fn lines(&self, name: &str) -> Option<&str> {
+        self.get(name).and(self.raw(name))
+    }
+
     /// Parses an optional value. The error includes the field's name.
     pub fn parse<T: FromStr<Err: Display>>(&self, name: &str) -> EngineResult<Option<T>> {
         self.read(name, str::parse)

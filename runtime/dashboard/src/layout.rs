@@ -274,7 +274,7 @@ fn top(visit: &Visit, cx: &Cx, page: &Page) -> Html {
             }
             form.find role="search" aria-label="Everything" action=(cx.links.bare("/find")) {
                 (icon("find"))
-                input #find name="q" aria-label="Find" placeholder="Find an id, a tag or an error"
+                input #find name="q" aria-label="Find" placeholder="Find a name, an id or an error"
                     autocomplete="off" required;
                 @for (name, value) in cx.links.overview().query() { input type="hidden" name=(name) value=(value); }
                 kbd.scripted { "/" }

@@ -33,6 +33,7 @@ mod reply;
 mod route;
 mod serve;
 mod switch;
+mod typed_time;
 mod usage;
 
 pub use options::Options;

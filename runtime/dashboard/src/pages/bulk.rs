@@ -1,6 +1,6 @@
 //! Shows the progress and the refusals of bulk jobs, and stops one.
 
-use super::executions::{conditions, shown_error};
+use super::executions::{GroupNames, conditions};
 use crate::parts::figures::{figures, tags};
 use crate::parts::paging::by_number;
 use crate::parts::refusal::absent;
@@ -56,13 +56,13 @@ fn progress(job: &BulkReport) -> Html {
 }
 
 /// Returns the terms of a job's filter, apart from its states and times.
-fn terms(cx: &Cx, job: &BulkReport) -> Vec<String> {
+fn terms(cx: &Cx, job: &BulkReport, groups: &GroupNames) -> Vec<String> {
     // Reuse the query of the link to the matching executions. In it, `in` is the namespace.
     let list = cx.links.within(None).search(&job.filter.clone().into());
     let terms = list.query().iter().filter(|(name, _)| !["state", "since", "until"].contains(&name.as_str()));
     let shown = terms.map(|(name, value)| match name.as_str() {
         "in" => format!("namespace:{value}"),
-        "error" => format!("error:{}", shown_error(value)),
+        "error" => format!("error:{}", groups.shown(value)),
         _ => format!("{name}:{value}"),
     });
     shown.collect()
@@ -84,11 +84,13 @@ async fn list(cx: &Cx) -> Answer {
     };
     let jobs: Vec<_> = all.items.iter().filter(reaches).collect();
     let (shown, foot) = by_number(cx, jobs.len(), ROWS)?;
+    let errors: Vec<_> = jobs.iter().map(|job| job.filter.error.as_deref()).collect();
+    let groups = GroupNames::read(cx, &errors).await;
 
     let rows = html! {
         @for job in &jobs[shown] {
             @let (name, tone, word) = job_look(job);
-            @let terms = terms(cx, job);
+            @let terms = terms(cx, job, &groups);
             tr id={ "job-" (job.bulk_id) } {
                 th.two.wrap scope="row" {
                     (mark(name, tone, "")) a href=(cx.links.bulk(job.bulk_id)) { (words(job.action).0) }
@@ -137,6 +139,7 @@ async fn read(cx: &Cx) -> EngineResult<BulkReport> {
 /// Shows one job: its counts, the changes that were rejected, and its filter.
 async fn one(cx: &Cx) -> Answer {
     let job = read(cx).await?;
+    let conditions = conditions(cx, &job.filter).await;
     let (verb, past) = words(job.action);
     let heading = match job.filter.limit.filter(|_| job.state != BulkState::Completed) {
         Some(most) => format!("{verb} {}", plural(most.into(), "execution")),
@@ -188,7 +191,7 @@ async fn one(cx: &Cx) -> Answer {
             }
             section.card.panel {
                 header { h2 { "Filter" } }
-                (conditions(cx, &job.filter))
+                (conditions)
                 header { h2 { "Job" } }
                 dl.facts {
                     dt { "Started" } dd { (cx.exact(job.created_at.0)) }
@@ -265,6 +268,7 @@ fn incomplete(cx: &Cx, job: &BulkReport) -> Html {
 /// Asks for confirmation before a job is stopped.
 async fn question(cx: &Cx) -> Answer {
     let job = read(cx).await?;
+    let conditions = conditions(cx, &job.filter).await;
     let (verb, past) = words(job.action);
     let body = html! {
         p {
@@ -272,7 +276,7 @@ async fn question(cx: &Cx) -> Answer {
             ", which will not be undone. "
             span.soft { "It finishes the current batch, and leaves the remaining matches unchanged." }
         }
-        (conditions(cx, &job.filter))
+        (conditions)
     };
     let line = command(&["bulk", "stop", &job.bulk_id.to_string()]);
     let heading =

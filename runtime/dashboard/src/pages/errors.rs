@@ -2,10 +2,14 @@
 //!
 //! The nodes count each group's failures in *steps* of five minutes (`ERROR_STEP_MS`), which are unrelated to workflow
 //! steps. A group's *trend* is the list of these counts.
+//!
+//! These counts are failures, not executions: an execution that is replayed and fails again counts twice. Other pages
+//! therefore link their counts of failures to this page, and not to the list of failed executions.
 
 use crate::parts::paging::by_number;
 use crate::prelude::*;
-use leasehold_contract::{ERROR_STEP_MS, ErrorGroup, ErrorPage, ListErrors};
+use leasehold_contract::{ERROR_STEP_MS, ErrorGroup, ErrorPage, ListErrors, SearchExecutions};
+use leasehold_core::time::Rfc3339;
 
 pub(super) const ROUTES: &[Route] = &[Route::get("/errors", |cx| Box::pin(show(cx)))];
 
@@ -34,6 +38,7 @@ async fn read(cx: &Cx, hours: u64, limit: u32) -> EngineResult<ErrorPage> {
     let mut args = ListErrors::default();
     args.namespace = cx.namespace.clone();
     args.lane_id = cx.query.parse("lane")?;
+    args.kind = cx.query.lines("kind").map(str::to_owned);
     args.window_ms = Some(hours * HOUR_MS);
     args.limit = Some(limit);
     cx.engine.list_errors(args).await
@@ -61,12 +66,14 @@ async fn show(cx: &Cx) -> Answer {
         @if page.items.is_empty() {
             "Similar failures are grouped into one row here."
         } @else {
-            (plural(lost, "execution")) " failed permanently in " (window.phrase) ". "
+            (plural(lost, "permanent failure")) " in " (window.phrase) ", including any that were replayed since. "
             @if retried > 0 { (plural(retried, "further failure")) " led to a retry. " }
         }
-        @if let Some(lane) = cx.query.get("lane") {
-            " Only the lane " b { (lane) }
-            " is included. " a.link href=(cx.here.clone().without("lane")) { "Show all lanes" }
+        @for name in ["kind", "lane"] {
+            @if let Some(value) = cx.query.get(name) {
+                " Only the " (name) " " b { (value) }
+                " is included. " a.link href=(cx.here.clone().without(name)) { "Show all " (name) "s" }
+            }
         }
     };
 
@@ -74,13 +81,20 @@ async fn show(cx: &Cx) -> Answer {
     let wanted = cx.query.get("group");
     let named = page.items.iter().find(|group| Some(group.id.as_str()) == wanted);
     let (shown, foot) = by_number(cx, page.items.len(), ROWS)?;
+    let chosen = named.or(page.items.get(shown.start));
+    let left = match chosen.filter(|group| group.failed > 0) {
+        Some(group) => Some(still_failed(cx, group).await),
+        None => None,
+    };
+    let is_repaired = matches!(left, Some(Ok(StillFailed::Exactly(0))));
+
     let body = html! {
         (title("Errors", tabs("Time range", &choices), lead))
         (gaps(cx, &page))
         @if wanted.is_some() && named.is_none() {
             (notice(Tone::Idle, html! { "The selected group has no failures in " (window.phrase) "." }))
         }
-        @if let Some(chosen) = named.or(page.items.get(shown.start)) {
+        @if let Some(chosen) = chosen {
             div.split.chooses[named.is_some()] {
                 div.stack {
                     (chart(cx, &page, chosen, window.steps))
@@ -88,14 +102,19 @@ async fn show(cx: &Cx) -> Answer {
                         header { h2 { "Groups" } small { "most failures first" } }
                         (table(
                             "Groups of errors",
-                            &["Error", "~Trend", ">Failed", "~>Retried", "~Seen", "_Actions"],
-                            html! { @for group in &page.items[shown] { (row(cx, group, group.id == chosen.id)) } },
+                            &["Error", "~Trend", ">Failures", "~>Retries", "~Seen", "_Actions"],
+                            html! {
+                                @for group in &page.items[shown] {
+                                    @let is_chosen = group.id == chosen.id;
+                                    (row(cx, group, is_chosen, is_chosen && is_repaired))
+                                }
+                            },
                         ))
                         (foot)
                         @if !is_blank(&earlier) { div.foot { (earlier) } }
                     }
                 }
-                (panel(cx, chosen))
+                (panel(cx, chosen, left.as_ref()))
             }
         } @else {
             section.card { (empty(&none(cx, &page, window), earlier)) }
@@ -167,6 +186,27 @@ fn members(cx: &Cx, group: &ErrorGroup) -> Link {
     cx.links.search(&group.search.clone().into())
 }
 
+/// The number of a group's executions that have not been replayed or removed.
+#[derive(Clone, Copy)]
+enum StillFailed {
+    Exactly(u64),
+    AtLeast(u64),
+}
+
+/// Counts the members on one page of the group's search, as of the last ten seconds.
+async fn still_failed(cx: &Cx, group: &ErrorGroup) -> EngineResult<StillFailed> {
+    let mut args = SearchExecutions::from(group.search.clone());
+    args.limit = Some(1000);
+    let key = format!("{args:?}");
+    args.until = Some(Rfc3339(group.last_at.0.plus(1)));
+    let read = async {
+        let page = cx.engine.search_executions(args).await?;
+        let number = page.items.len() as u64;
+        Ok(if page.next.is_some() { StillFailed::AtLeast(number) } else { StillFailed::Exactly(number) })
+    };
+    cx.cached(&key, SHARED_MS, read).await.map(|left| *left)
+}
+
 /// Renders the button that replays the whole group. Messages that an actor rejected can only be replayed one by one.
 fn replay(cx: &Cx, group: &ErrorGroup) -> Html {
     html! {
@@ -176,7 +216,7 @@ fn replay(cx: &Cx, group: &ErrorGroup) -> Html {
     }
 }
 
-fn row(cx: &Cx, group: &ErrorGroup, is_chosen: bool) -> Html {
+fn row(cx: &Cx, group: &ErrorGroup, is_chosen: bool, is_repaired: bool) -> Html {
     html! {
         tr.picked[is_chosen] id={ "group-" (group.id) } {
             th.clip.two scope="row" {
@@ -193,26 +233,34 @@ fn row(cx: &Cx, group: &ErrorGroup, is_chosen: bool) -> Html {
             td.extra { (bars(&summed(&group.trend, group.trend.len().div_ceil(13)), tone(group))) }
             td.num {
                 @if group.failed > 0 {
-                    a.toned.bad href=(members(cx, group)) { (grouped(group.failed)) }
+                    a.toned.bad href=(cx.here.clone().with("group", &group.id)) { (grouped(group.failed)) }
                 } @else {
                     (count(0))
                 }
             }
             td.num.extra { (count(group.retried)) }
             td.extra.two { (cx.ago(group.last_at.0)) small { "first " (cx.minute(group.first_at.0)) } }
-            td.num { (replay(cx, group)) }
+            td.num { @if is_repaired { span.faint { "None still failed" } } @else { (replay(cx, group)) } }
         }
     }
 }
 
 /// Renders the side panel with the details of the selected group.
-fn panel(cx: &Cx, group: &ErrorGroup) -> Html {
+fn panel(cx: &Cx, group: &ErrorGroup, left: Option<&EngineResult<StillFailed>>) -> Html {
     html! {
         section #group .card.panel aria-label="The selected group" {
             header { (sign(group)) h2.name { (group.kind) } (more("Show executions", &members(cx, group))) }
             dl.facts {
-                dt { "Failed" } dd { (count(group.failed)) span.faint { " permanently" } }
-                dt { "Retried" }
+                dt { "Failures" } dd { (count(group.failed)) span.faint { " permanent" } }
+                @if let Some(left) = left {
+                    dt { "Still failed" }
+                    dd { @match left {
+                        Ok(StillFailed::Exactly(number)) => (plural(*number, "execution")),
+                        Ok(StillFailed::AtLeast(number)) => { "at least " (plural(*number, "execution")) },
+                        Err(error) => { "Unknown. " (sentence(error)) },
+                    } }
+                }
+                dt { "Retries" }
                 dd {
                     (count(group.retried))
                     @if group.step_tries > 0 { span.faint { " · " (grouped(group.step_tries)) " within steps" } }
@@ -260,7 +308,7 @@ fn panel(cx: &Cx, group: &ErrorGroup) -> Html {
                 }))
             } @else if cx.may(Scope::Operate) {
                 (notice(Tone::Idle, html! {
-                    "Replay all only affects executions that are still failed. It does not lower these counts."
+                    "Replay all only affects executions that are still failed. It does not lower the number of failures."
                 }))
             }
         }

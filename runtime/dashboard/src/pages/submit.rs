@@ -15,6 +15,7 @@ use leasehold_core::ids::{ExecutionId, FlowId, LaneId, Namespace};
 use leasehold_core::mailbox::{ADDRESS_TAG, MailboxAddress};
 use leasehold_core::partition::PartitionConfig;
 use serde_json::Value;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 pub(super) const ROUTES: &[Route] =
@@ -34,8 +35,9 @@ struct Original {
 }
 
 /// Returns the payload as text, if a text area can hold it.
-fn editable(payload: &[u8]) -> Option<&str> {
-    str::from_utf8(payload).ok().filter(|text| text.len() <= EDITED_MAX && !text.contains('\0'))
+fn editable(payload: &[u8]) -> Option<Cow<'_, str>> {
+    let text = str::from_utf8(payload).ok().filter(|text| text.len() <= EDITED_MAX && !text.contains('\0'));
+    text.map(leasehold_input::unescaped)
 }
 
 /// Converts all line ends to LF, because a browser sends every line end as CRLF.
@@ -76,7 +78,7 @@ async fn original(cx: &Cx) -> EngineResult<Option<Original>> {
         ("lane", info.lane_id.to_string()),
         ("in", info.namespace.to_string()),
         ("priority", info.priority.to_string()),
-        ("payload", payload.as_deref().and_then(editable).unwrap_or_default().to_owned()),
+        ("payload", payload.as_deref().and_then(editable).unwrap_or_default().into_owned()),
         ("text", if is_json { String::new() } else { "on".to_owned() }),
         ("policy", policy),
         ("tags", tags.map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join("\n")),
@@ -134,6 +136,9 @@ fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, task: Option<&Tas
     let policy =
         fields.get("policy").and_then(|text| serde_json::from_str::<Value>(text).ok()).map(|it| it.to_string());
     words.extend(policy.iter().flat_map(|policy| ["--policy", policy]));
+    words.extend(fields.get("priority").filter(|it| *it != "0").into_iter().flat_map(|it| ["--priority", it]));
+    let tags = value("tags").lines().map(str::trim).filter(|tag| !tag.is_empty());
+    words.extend(tags.flat_map(|tag| ["--tag", tag]));
 
     let what = if original.is_some() { "a copy" } else { task.map_or("an execution", |task| &task.execution_kind) };
     let heading = format!("Submit {what}");
@@ -193,21 +198,21 @@ fn payload(cx: &Cx, original: Option<&Original>) -> EngineResult<(Bytes, Option<
     let text = lines(cx.form.raw("payload").unwrap_or_default());
     let is_text = cx.form.get("text").is_some();
     if let Some(Original { payload: Some(bytes), encoding, fields, .. }) = original
-        && editable(bytes).is_none_or(|before| lines(before) == text && fields.get("text").is_some() == is_text)
+        && editable(bytes).is_none_or(|before| lines(&before) == text && fields.get("text").is_some() == is_text)
     {
         return Ok((bytes.clone(), encoding.clone()));
     }
     if is_text {
         return Ok((text.into(), None));
     }
-    let json = text.trim_start_matches('\u{feff}').trim();
-    if json.is_empty() {
+    let json = text.trim_start_matches('\u{feff}');
+    if json.trim().is_empty() {
         return Ok((Bytes::new(), None));
     }
     serde_json::from_str::<serde::de::IgnoredAny>(json).map_err(|error| {
         refused("payload", &format!("invalid JSON ({error}); correct it, or send it as plain text"))
     })?;
-    Ok((json.to_owned().into(), Some("json".to_owned())))
+    Ok((json.trim().to_owned().into(), Some("json".to_owned())))
 }
 
 fn tags(text: &str) -> EngineResult<BTreeMap<String, String>> {
@@ -222,7 +227,7 @@ fn request(cx: &Cx, original: Option<&Original>) -> EngineResult<CreateExecution
     let form = &cx.form;
     let (input_payload, encoding) = payload(cx, original)?;
     let priority = leasehold_input::priority(form.parse("priority")?.unwrap_or(0));
-    let policy = form.get("policy").map(|policy| leasehold_input::policy(policy.as_bytes())).transpose()?;
+    let policy = form.lines("policy").map(|policy| leasehold_input::policy(policy.as_bytes())).transpose()?;
     Ok(CreateExecution {
         execution_id: form.need("id")?,
         execution_kind: form.need::<String>("kind")?.into(),

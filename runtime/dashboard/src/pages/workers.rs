@@ -9,6 +9,7 @@ use crate::prelude::*;
 use axum::http::StatusCode;
 use futures::future::try_join_all;
 use leasehold_contract::{ExecutionStatus, WorkerEntry};
+use leasehold_core::access::lane_owner;
 use leasehold_core::ids::{ExecutionId, LaneId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,8 +23,19 @@ const WORK_MAX: usize = 20;
 
 async fn list(cx: &Cx) -> Answer {
     let lane: Option<LaneId> = cx.query.parse("lane")?;
-    let page = if lane.is_some() { cx.workers_of(None).await? } else { cx.workers().await? };
-    let serves = |worker: &&WorkerEntry| lane.as_ref().is_none_or(|lane| worker.lanes.contains(lane));
+    let mut page = cx.workers_of(None).await?;
+    if page.next.is_some() && lane.is_none() {
+        page = cx.workers().await?;
+    }
+    // A worker runs the work of every namespace that may use its lanes, whichever namespace it is registered in.
+    let serves = |worker: &&WorkerEntry| match (&lane, &cx.namespace) {
+        (Some(lane), _) => worker.lanes.contains(lane),
+        (None, Some(name)) => {
+            let is_usable = |lane| lane_owner(lane).is_none_or(|owner| owner == name.as_str());
+            worker.namespace == *name || worker.lanes.iter().any(is_usable)
+        }
+        (None, None) => true,
+    };
     let all: Vec<_> = page.items.iter().filter(serves).collect();
     let (shown, foot) = by_number(cx, all.len(), ROWS)?;
 
@@ -67,6 +79,13 @@ async fn list(cx: &Cx) -> Answer {
             "These serve the lane " b { (lane) } ". " a.link href=(cx.links.workers()) { "Show all" }
         }
     };
+    let none = match (&lane, &cx.namespace) {
+        (Some(lane), _) => format!("No registered worker serves the lane {lane}."),
+        (None, Some(name)) if cx.is_confined() => format!("No worker is registered in the namespace {name}."),
+        (None, Some(name)) => format!("No registered worker serves the namespace {name}."),
+        (None, None) => "No workers are registered.".to_owned(),
+    };
+
     let body = html! {
         (title("Workers", html! {}, lead))
         @if page.next.is_some() {
@@ -80,7 +99,10 @@ async fn list(cx: &Cx) -> Answer {
         }
         @if all.is_empty() {
             section.card {
-                (empty("No workers are registered.", html! { "A worker appears here a few seconds after it starts." }))
+                (empty(&none, html! {
+                    "A worker appears here a few seconds after it starts."
+                    @if cx.is_confined() { " You cannot see the workers of shared lanes." }
+                }))
             }
         } @else {
             (figures(&cells))

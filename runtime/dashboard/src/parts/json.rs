@@ -6,6 +6,7 @@ use super::mark::Tone;
 use super::number::size;
 use super::refusal::notice;
 use crate::links::Link;
+use leasehold_input::unescaped;
 use maud::{Html, ToHtml, html};
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -38,7 +39,7 @@ pub(crate) fn describe(bytes: &[u8]) -> String {
 /// Renders JSON, text or binary bytes. Cuts them at 64 KiB, and then offers the download.
 pub(crate) fn value(bytes: &[u8], download: Option<&Link>) -> Html {
     let (shown, is_cut) = match (as_json(bytes), str::from_utf8(bytes)) {
-        (Some(json), _) => indented(json),
+        (Some(json), _) => indented(&unescaped(json)),
         (None, Ok(text)) => (html! { b { (text[..text.floor_char_boundary(SHOWN_MAX)]) } }, text.len() > SHOWN_MAX),
         (None, Err(_)) => {
             let lines = bytes.chunks(8).take(32);
@@ -59,7 +60,7 @@ pub(crate) fn value(bytes: &[u8], download: Option<&Link>) -> Html {
 /// Indents JSON for a text area. Text that is too long or not JSON is returned unchanged.
 pub(crate) fn editable(bytes: &[u8]) -> String {
     match as_json(bytes).filter(|json| json.len() <= SHOWN_MAX) {
-        Some(json) => tokens(json).map(|token| [&*token.space, token.text].concat()).collect(),
+        Some(json) => tokens(&unescaped(json)).map(|token| [&*token.space, token.text].concat()).collect(),
         None => String::from_utf8_lossy(bytes).into_owned(),
     }
 }

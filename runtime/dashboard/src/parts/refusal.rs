@@ -15,7 +15,25 @@ pub(crate) fn sentence(error: &EngineError) -> String {
         EngineError::Unavailable { op } => (*op).to_owned(),
         _ => root.to_string(),
     };
-    as_sentence(text.strip_prefix(root.code()).and_then(|rest| rest.strip_prefix(": ")).unwrap_or(&text))
+    let clause = text.strip_prefix(root.code()).and_then(|rest| rest.strip_prefix(": ")).unwrap_or(&text);
+    as_sentence(&without_api_name(clause, Denial::of(error).is_some()))
+}
+
+/// Rewords a message that starts with the API's name of a field, or with that of a denied operation.
+fn without_api_name(clause: &str, is_denial: bool) -> String {
+    let length = clause.find(|sign: char| !sign.is_ascii_lowercase() && sign != '_').unwrap_or(0);
+    let (name, rest) = clause.split_at(length);
+    match (name, rest.strip_prefix(": ")) {
+        // The viewer has not entered a condition: the form carries it in a hidden field.
+        (_, Some(cause)) if name.starts_with("if_") => format!("your page is out of date: {cause}"),
+        ("expires" | "expires_in_ms", Some(_)) => format!("expires after{rest}"),
+        ("in" | "confined", Some(_)) => format!("namespace{rest}"),
+        (_, Some(_)) => name.trim_end_matches("_ms").replace('_', " ") + rest,
+        _ if is_denial && name.contains('_') && (rest.starts_with(" needs ") || rest.starts_with(" changes ")) => {
+            format!("this{rest}")
+        }
+        _ => clause.to_owned(),
+    }
 }
 
 /// Renders a line inside a card: a warning, or a fact about what is shown.

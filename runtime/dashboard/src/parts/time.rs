@@ -48,13 +48,25 @@ impl Cx {
         self.dated(at, "%H:%M:%S%.3f")
     }
 
+    /// Shows a time beside a cron expression: in that expression's zone, which it names. `02:30 CET`.
+    ///
+    /// It uses the viewer's zone if there is no other, or if this server does not know it.
+    pub fn zoned(&self, at: TimestampMs, zone: Option<&str>, time: &str) -> Html {
+        let own = zone.and_then(|name| TimeZone::get(name).ok());
+        self.time(at, &self.dated_in(own.as_ref().unwrap_or(&self.zones.shown), at, &format!("{time} %Z")))
+    }
+
     fn dated(&self, at: TimestampMs, time: &str) -> Html {
         self.time(at, &self.dated_text(at, time))
     }
 
     /// Formats the time of day with a `strftime` pattern, and puts the date before it unless it is today.
     pub fn dated_text(&self, at: TimestampMs, time: &str) -> String {
-        let shares = |format| self.format(at, format) == self.format(self.now, format);
+        self.dated_in(&self.zones.shown, at, time)
+    }
+
+    fn dated_in(&self, zone: &TimeZone, at: TimestampMs, time: &str) -> String {
+        let shares = |format| written(at, zone, format) == written(self.now, zone, format);
         let date = if shares("%F") {
             ""
         } else if shares("%Y") {
@@ -62,7 +74,7 @@ impl Cx {
         } else {
             "%-d %b %Y "
         };
-        self.format(at, &format!("{date}{time}"))
+        written(at, zone, &format!("{date}{time}"))
     }
 
     fn time(&self, at: TimestampMs, text: &str) -> Html {

@@ -35,7 +35,7 @@ async fn replay_each_group(site: &Site) -> Vec<usize> {
     let page = root.get("/errors").await;
     let mut groups = Vec::new();
     for (link, counted) in page.attrs(".groups a.bad", "href").iter().zip(page.all(".groups a.bad")) {
-        let members = listed(&root.get(link).await);
+        let members = listed(&root.get(&root.get(link).await.link("Show executions")).await);
         assert_eq!(members.len().to_string(), counted, "{link}");
         groups.push(members);
     }

@@ -44,7 +44,7 @@ async fn typed_terms_become_chips_and_the_words_of_a_search() {
     );
 
     let page = find(&root, "\u{feff}Lane: mail  since:2h no ROUTE").await;
-    assert_eq!(page.address, format!("{PREFIX}/executions?lane=mail&since=2h&error=%28%3Fi%29no+ROUTE"));
+    assert_eq!(page.address, format!("{PREFIX}/executions?lane=mail&since=2h&text=no+ROUTE"));
     assert_eq!((kinds(&page), page.all(".chip").len()), (vec!["mail.send".to_owned()], 3));
     assert_eq!(kinds(&root.get(&page.link("Remove since: 2h")).await), ["mail.send", "old"]);
 
@@ -87,10 +87,9 @@ async fn pages_and_payloads_are_read_in_portions_that_miss_nothing() {
     site.advance(Duration::from_secs(60));
     submit_many(&site, 520, |index| format!("number {}", index % 8)).await;
     let root = site.root().await;
+    tokio::time::pause();
     let page = find(&root, "payload:ZOË").await;
-    page.says("Nothing matches in the range searched.").says("Searched 500 payloads.").says("Searched back to 22:14");
     assert!(page.attrs("#page", "data-poll").is_empty());
-    let page = root.get(&page.link("Search further")).await;
     assert_eq!(kinds(page.says("Bulk jobs cannot filter by payload")), ["first"]);
 
     for (query, count) in [("payload=number+3", 65), ("kind=many", 520)] {
@@ -119,7 +118,9 @@ async fn a_search_that_finds_little_stops_after_two_seconds_and_offers_more() {
     });
     let page = root.get("/executions?kind=rare").await;
     let question = root.get("/matches/cancel?kind=many").await;
+    let free_text = find(&root, "A-17").await;
     slow.abort();
+    free_text.says("Nothing matches in the range searched.").says("It is faster to search only: tags errors ids");
     page.says("Searched back to 22:14");
     assert_eq!(kinds(&root.get(&page.link("Search further")).await), ["rare"]);
     question.says("Cancel at least 10,000 executions?").says("The job also changes all older matches.");

@@ -73,7 +73,7 @@ async fn each_count_leads_to_its_list() {
     let root = site.root().await;
     let page = root.get("").await;
     assert_eq!(page.all(".counts strong"), ["4", "2", "1", "0", "3", "1"]);
-    page.says("oldest for 2 min").says("25 % in the last 2 min").says("Not counted before 22:13");
+    page.says("oldest for 2 min").says("25 % failed in the last 2 min").says("Not counted before 22:13");
     assert_eq!(
         page.attrs(".minutes", "aria-label"),
         ["Executions per minute. In total: 11 created, 3 completed, 1 failed."]

@@ -239,7 +239,9 @@ fn audit_row(cx: &Cx, all: &Link, entry: &AuditView) -> Html {
                     Some(target) => {
                         @let is_execution = ["execution", "approval"].iter().any(|word| call.operation.contains(word));
                         @let to = target.parse::<ExecutionId>().ok().filter(|_| is_execution);
-                        a href=(to.map_or_else(|| all.clone().with("target", target), |id| cx.links.execution(id)))
+                        // An API key's name comes first, and its id follows only in some entries.
+                        @let name = target.split(' ').next().filter(|_| call.operation.ends_with("api_key"));
+                        a href=(to.map_or_else(|| all.clone().with("target", name.unwrap_or(target)), |id| cx.links.execution(id)))
                         title=(target) { code { (target) } }
                     },
                     None => (dash()),

@@ -76,11 +76,31 @@ const fn label(mailbox: &MailboxView) -> (&'static str, Tone, &'static str) {
     }
 }
 
+/// Splits a search text into an actor's name and the start of a key. Without a slash, it is a name if there is such an
+/// actor, and otherwise a key.
+async fn name_and_key<'a>(cx: &Cx, text: &'a str) -> EngineResult<(&'a str, &'a str)> {
+    if let Some(parts) = text.split_once('/') {
+        return Ok(parts);
+    }
+
+    let mut args = ListActors::default();
+    args.namespace = cx.namespace.clone();
+    args.name = Some(text.to_owned());
+    args.limit = Some(1);
+    let stored = cx.cached(&format!("{args:?}"), SHARED_MS, async { cx.engine.list_actors(args).await }).await?;
+    let is_name = !stored.items.is_empty()
+        || stored.next.is_some()
+        || live::kinds(cx).await?.items.iter().any(|kind| kind.name == text);
+    Ok(if is_name { (text, "") } else { ("", text) })
+}
+
 async fn list(cx: &Cx) -> Answer {
-    // The search text is an actor's name, optionally followed by a slash and the start of a key.
     let typed = cx.query.get("q");
     let cursor = cx.query.raw("cursor");
-    let (name, prefix) = typed.map_or(("", ""), |text| text.split_once('/').unwrap_or((text, "")));
+    let (name, prefix) = match typed {
+        Some(text) => name_and_key(cx, text).await?,
+        None => ("", ""),
+    };
     let given = |text: &str| (!text.is_empty()).then(|| text.to_owned());
     let is_stuck = cx.query.parse("stuck")?.unwrap_or(false);
 
@@ -135,7 +155,7 @@ async fn list(cx: &Cx) -> Answer {
         }))
         div.sieve {
             (tabs("Mailboxes", &choices))
-            (sieve::field(cx, &to(is_stuck), "name and key, such as cart, cart/an or /an"))
+            (sieve::field(cx, &to(is_stuck), "name or start of the key, such as cart, ann or cart/ann"))
         }
         (live)
         section.card { (content) }
@@ -154,7 +174,7 @@ fn row(cx: &Cx, mailbox: &MailboxView) -> Html {
                 small.narrow { (word) }
             }
             td.extra {
-                @match mailbox.stuck_since {
+                @match mailbox.paused.as_ref().map(|pause| pause.since).or(mailbox.stuck_since) {
                     Some(at) => { span.toned.(tone) { (word) } span.faint { " · for " (rough(cx.now.since(at.0))) } },
                     None => span.soft { (word) },
                 }

@@ -55,7 +55,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
 }
 
 fn argument(cx: &Cx) -> EngineResult<Option<JsonText>> {
-    let Some(text) = cx.form.get("argument") else { return Ok(None) };
+    let Some(text) = cx.form.lines("argument") else { return Ok(None) };
     let text = json::compact(text)
         .map_err(|error| refused("argument", &format!("invalid JSON ({error}); correct it and try again")))?;
     JsonText::new(text).map(Some).ok_or_else(|| refused("argument", &"enter valid JSON"))

@@ -7,6 +7,7 @@
 use super::{Subject, group, id, reason_field, replay, restart};
 use crate::fields::refused;
 use crate::prelude::*;
+use crate::typed_time;
 use leasehold_contract::{
     CancelExecution, ChangePriority, CommandSource, FenceTriple, HoldExecution, JsonText, ReadExecutionPolicy,
     ReleaseHold, RescheduleExecution, ResumeExecution, SendMessage,
@@ -14,7 +15,6 @@ use leasehold_contract::{
 use leasehold_core::ids::{ExecutionId, SignalId};
 use leasehold_core::record::ResumeTrigger;
 use leasehold_core::state::{OwnershipState, PublicState};
-use leasehold_core::time::TimestampMs;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
@@ -171,7 +171,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             "Reschedule",
             &["--in", "10m"],
             html! {
-                (field("Start", "start", "10m", "A delay or a date, such as 1h30m or 2027-01-05T09:00+01:00."))
+                (field("Start", "start", "10m", &cx.format(cx.now, "Such as 1h30m, 13:20 or 2027-01-05T09:00, in %Z.")))
             },
         ),
         Action::Priority => (
@@ -254,17 +254,6 @@ fn awaited_topic(subject: &Subject) -> Option<String> {
     Some(quoted.map_or_else(|| word.to_owned(), |text| text.replace(r"'\''", "'")))
 }
 
-/// Reads the form's start time: a date, or a delay from now.
-fn start(cx: &Cx) -> EngineResult<TimestampMs> {
-    let text: String = cx.form.need("start")?;
-    let start = if text.contains(['-', ':']) {
-        leasehold_input::instant(&text)
-    } else {
-        leasehold_input::duration(&text).map(|time| cx.now.plus(u64::try_from(time.as_millis()).unwrap_or(u64::MAX)))
-    };
-    start.map_err(|error| refused("start", &error))
-}
-
 fn message(cx: &Cx, id: ExecutionId) -> EngineResult<SendMessage> {
     let mut message = SendMessage::new(id, cx.form.need::<String>("topic")?);
     if let Some(text) = cx.form.get("value") {
@@ -316,7 +305,8 @@ pub(super) async fn change(cx: &Cx) -> Answer {
             "The execution is due now."
         }
         Action::Reschedule => {
-            engine.reschedule_execution(RescheduleExecution { execution_id, delay_until: Some(start(cx)?) }).await?;
+            let start = typed_time::future(cx, "start", &cx.form.need::<String>("start")?)?;
+            engine.reschedule_execution(RescheduleExecution { execution_id, delay_until: Some(start) }).await?;
             "Rescheduled the execution."
         }
         Action::Priority => set_priority(cx, execution_id).await.map(|()| "Changed the priority.")?,

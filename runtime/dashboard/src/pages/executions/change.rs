@@ -3,12 +3,12 @@
 //! The form includes the preview's time range, its count and the job's id. So the job changes nothing newer than the
 //! preview and no more executions than were counted, and a second click does not start a second job.
 
-use super::filter::{BULK_PARAMETERS, Filter, shown_error};
+use super::GroupNames;
+use super::filter::{BULK_PARAMETERS, Filter};
 use super::search::has_time;
 use crate::fields::refused;
 use crate::prelude::*;
-use leasehold_contract::{BulkAction, BulkFilter, ListErrors, StartBulk};
-use leasehold_core::search::IN_GROUP;
+use leasehold_contract::{BulkAction, BulkFilter, StartBulk};
 use leasehold_core::time::Rfc3339;
 use tokio::time::Instant;
 
@@ -95,12 +95,11 @@ pub(super) async fn preview(cx: &Cx) -> Answer {
     let is_none = is_counted && changed == 0;
     let filter = &report.filter;
     let has_list = Filter::read(cx)?.has_list();
-    let group = group(cx, filter).await;
+    let conditions = conditions(cx, filter).await;
 
     let body = html! {
         @if !is_none { p.soft { (effect) } }
-        (group)
-        (conditions(cx, filter))
+        (conditions)
         @if has_list {
             (notice(Tone::Late, html! {
                 "Bulk jobs support only one lane and one kind. A comma is treated as part of the name."
@@ -137,26 +136,6 @@ pub(super) async fn preview(cx: &Cx) -> Answer {
     Confirm { question, body, button, destroys, command, back }.reply(cx, Section::Executions)
 }
 
-/// Renders the pattern of the error group in the filter, if the nodes still know that group.
-async fn group(cx: &Cx, filter: &BulkFilter) -> Html {
-    if !filter.error.as_ref().is_some_and(|error| error.starts_with(IN_GROUP)) {
-        return html! {};
-    }
-    let mut args = ListErrors::default();
-    args.namespace = filter.namespace.clone();
-    args.window_ms = Some(86_400_000);
-    args.limit = Some(1000);
-    match cx
-        .engine
-        .list_errors(args)
-        .await
-        .map(|page| page.items.into_iter().find(|it| it.search.error == filter.error))
-    {
-        Ok(group) => html! { @if let Some(group) = group { p { code.cause.bad { (group.pattern) } } } },
-        Err(error) => failed(&error),
-    }
-}
-
 /// Returns the filter as the names and values of CLI options.
 fn flags(filter: &BulkFilter) -> Vec<(&'static str, String)> {
     let states = |list: &str| leasehold_core::search::Filter::parse_states(list).ok();
@@ -179,7 +158,8 @@ fn flags(filter: &BulkFilter) -> Vec<(&'static str, String)> {
 }
 
 /// Lists the conditions of a job.
-pub(in crate::pages) fn conditions(cx: &Cx, filter: &BulkFilter) -> Html {
+pub(in crate::pages) async fn conditions(cx: &Cx, filter: &BulkFilter) -> Html {
+    let groups = GroupNames::read(cx, &[filter.error.as_deref()]).await;
     html! {
         dl.facts {
             @for (name, value) in flags(filter) {
@@ -188,7 +168,7 @@ pub(in crate::pages) fn conditions(cx: &Cx, filter: &BulkFilter) -> Html {
                     @match (name, filter.since, filter.until) {
                         ("since", Some(at), _) | ("until", _, Some(at)) => (cx.exact(at.0)),
                         ("state", ..) => (value.replace(',', ", ").replace('_', " ")),
-                        ("error", ..) => (shown_error(&value)),
+                        ("error", ..) => (groups.shown(&value)),
                         _ => (value),
                     }
                 }

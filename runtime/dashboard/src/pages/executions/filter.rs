@@ -1,15 +1,15 @@
 //! Reads the filter of the list: the terms that people type, and the query that they become.
 
-use crate::fields::refused;
 use crate::prelude::*;
-use jiff::civil::{DateTime, Time};
+use crate::typed_time::past;
 use leasehold_contract::{BulkFilter, SearchExecutions};
 use leasehold_core::ids::{BudgetId, LaneId, QuotaPolicyId};
-use leasehold_core::search::{IGNORE_CASE, IN_GROUP};
-use leasehold_core::time::{Rfc3339, TimestampMs};
+use leasehold_core::search::IGNORE_CASE;
+use leasehold_core::time::Rfc3339;
 
 /// For each filter term: the name that people type, its URL parameter, and a hint.
-pub(super) const TERMS: [(&str, &str, &str); 16] = [
+pub(super) const TERMS: [(&str, &str, &str); 17] = [
+    ("text", "text", "Words in the payload, tags, kind or error"),
     ("state", "state", "One or more states"),
     ("lane", "lane", "One or more lanes"),
     ("kind", "kind", "One or more kinds"),
@@ -18,7 +18,7 @@ pub(super) const TERMS: [(&str, &str, &str); 16] = [
     ("waits_for", "waits_for", "The cause of a wait"),
     ("since", "since", "2h, 13:20 or 2027-01-05"),
     ("until", "until", "2h, 13:20 or 2027-01-05"),
-    ("payload", "payload", "Text in the payload; searches 500 at a time"),
+    ("payload", "payload", "Text in the payload"),
     ("namespace", "in", "A namespace"),
     ("id", "id", "A part of the id"),
     ("flow", "flow_id", "The id of a flow"),
@@ -36,7 +36,8 @@ pub(super) const BULK_PARAMETERS: [&str; 10] =
 pub(super) struct Filter {
     /// The conditions that the engine checks.
     pub search: SearchExecutions,
-    /// Parts of the payload and of the id, in lower case. The page checks these itself.
+    /// Free text, and parts of the payload and of the id, as they were typed. The page checks these itself.
+    pub text: Option<String>,
     pub payload: Option<String>,
     pub id: Option<String>,
 }
@@ -60,7 +61,7 @@ impl Filter {
         // Leading and trailing spaces can be part of a kind, a tag or an error, so these are not trimmed.
         let exact = |name| query.raw(name).filter(|part| !part.trim().is_empty()).map(str::to_owned);
         let text = |name| query.get(name).map(str::to_owned);
-        let time = |name| query.get(name).map(|text| instant(cx, name, text).map(Rfc3339)).transpose();
+        let time = |name| query.get(name).map(|text| past(cx, name, text).map(Rfc3339)).transpose();
         let search = BulkFilter {
             state: text("state"),
             lane: query.parse("lane")?,
@@ -85,8 +86,7 @@ impl Filter {
         search.held = query.parse("held")?.unwrap_or(false);
         search.waits_for = text("waits_for");
 
-        let lower = |name| query.get(name).map(str::to_lowercase);
-        Ok(Self { search, payload: lower("payload"), id: lower("id") })
+        Ok(Self { search, text: text("text"), payload: text("payload"), id: text("id") })
     }
 }
 
@@ -99,36 +99,6 @@ pub(super) fn repeated(word: &str, first: &str, second: &str) -> EngineError {
     EngineError::invalid_input(format!(
         "the filter {name} can only be used once, but got `{first}` and `{second}`; remove one{further}"
     ))
-}
-
-/// Returns the value of the term `error` as people read it.
-pub(in crate::pages) fn shown_error(value: &str) -> String {
-    let text = || value.trim_start_matches(IGNORE_CASE).to_owned();
-    value.strip_prefix(IN_GROUP).map_or_else(text, |id| format!("group {id}"))
-}
-
-/// Parses an age such as `2h`, an instant, or a date or time of day in the viewer's time zone.
-pub(in crate::pages) fn instant(cx: &Cx, name: &str, text: &str) -> EngineResult<TimestampMs> {
-    if let Ok(ago) = leasehold_input::duration(text) {
-        return Ok(cx.now.minus(ago.as_millis() as u64));
-    }
-
-    // A number with fewer than ten digits is more likely an age without its unit than a Unix time.
-    let is_number = text.bytes().all(|byte| byte.is_ascii_digit());
-    if let (Ok(at), true) = (leasehold_input::instant(text), !is_number || text.len() > 9) {
-        return Ok(at);
-    }
-
-    let local = |civil: DateTime| Some(TimestampMs(cx.zones.shown.to_timestamp(civil).ok()?.as_millisecond()));
-    // A time of day such as `9:30` is padded to `09:30`. It means today, or yesterday if it is still to come today.
-    let of_day = || {
-        let time: Time = format!("{text:0>5}").parse().ok()?;
-        let today: DateTime = format!("{}T{time}", cx.format(cx.now, "%F")).parse().ok()?;
-        local(today).filter(|at| *at <= cx.now).or_else(|| local(today.yesterday().ok()?))
-    };
-    let read = if is_number { None } else { text.parse().ok().and_then(local).or_else(of_day) };
-    let remedy = "enter an age like 2h, a time of day like 13:20, or a date like 2027-01-05T09:00";
-    read.ok_or_else(|| refused(name, &format!("`{}` is not a time; {remedy}", leasehold_input::shown(text))))
 }
 
 /// A filter as typed: its terms with their URL parameters, and the remaining text.

@@ -1,10 +1,11 @@
-//! Finds out what a typed text means: an id, an idempotency key, a lane, a kind, a tag or a part of an error.
+//! Finds out what a typed text means: an id, an idempotency key, a lane, a kind, a tag or else free text.
 
 use super::filter::{repeated, split};
+use crate::parts::paging::Pages;
 use crate::prelude::*;
-use leasehold_contract::{FindExecution, ListErrors, ListKinds, ReadStats, SearchExecutions};
+use leasehold_contract::{FindExecution, ListErrors, ListKinds, ReadStats};
 use leasehold_core::ids::{ExecutionId, FlowId};
-use leasehold_core::search::{ANY_KEY, IGNORE_CASE};
+use leasehold_core::search::{IGNORE_CASE, IN_GROUP};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -43,13 +44,16 @@ pub(super) async fn names(cx: &Cx) -> Arc<Names> {
 /// Redirects to the execution or flow that the text identifies, or else adds the text to the list's filter.
 pub(super) async fn go(cx: &Cx) -> Answer {
     let typed = split(cx.query.get("q").unwrap_or_default());
-    let mut list = cx.links.executions().with_all(cx.query.pairs()).without("q").without("cursor");
+    let mut list = cx.links.executions().with_all(Pages::new(cx, "cursor").first().query()).without("q");
     // A typed state replaces the selected tab.
     if typed.terms.iter().any(|(word, _)| *word == "state") {
         list = list.without("state");
     }
     for (word, value) in &typed.terms {
-        list = narrowed(list, word, value)?;
+        // Everything that people type ignores case.
+        let needs_prefix = *word == "error" && !value.starts_with(IGNORE_CASE) && !value.starts_with(IN_GROUP);
+        let prefix = if needs_prefix { IGNORE_CASE } else { "" };
+        list = narrowed(list, word, &format!("{prefix}{value}"))?;
     }
 
     let text = typed.rest.as_str();
@@ -61,20 +65,15 @@ pub(super) async fn go(cx: &Cx) -> Answer {
     }
 
     let names = names(cx).await;
-    // Guess which filter the text is meant for, from the most specific to the least. Eight or more hex digits are
-    // taken as part of an id.
-    let is_hex = text.len() >= 8 && text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
     let is_tag = text.split_once('=').is_some_and(|(key, _)| leasehold_core::tags::validate_tag_key(key).is_ok());
-    let as_value = format!("{ANY_KEY}={text}");
-    let (word, value) = match text {
-        _ if names.lanes.contains(text) => ("lane", text.to_owned()),
-        _ if names.kinds.contains(text) => ("kind", text.to_owned()),
-        _ if is_tag => ("tag", text.to_owned()),
-        _ if has_tag(cx, &as_value).await? => ("tag", as_value),
-        _ if is_hex => ("id", text.to_owned()),
-        _ => ("error", format!("{IGNORE_CASE}{text}")),
-    };
-    Reply::go(narrowed(list, word, &value)?)
+    Reply::go(match cx.query.get("text") {
+        _ if names.lanes.contains(text) => narrowed(list, "lane", text)?,
+        _ if names.kinds.contains(text) => narrowed(list, "kind", text)?,
+        _ if is_tag => narrowed(list, "tag", text)?,
+        // Each word must match, so further words narrow the search.
+        Some(earlier) => list.with("text", format!("{earlier} {text}")),
+        None => list.with("text", text),
+    })
 }
 
 /// Adds a term to a list that does not have it yet.
@@ -82,21 +81,6 @@ fn narrowed(list: Link, word: &str, value: &str) -> EngineResult<Link> {
     match list.query().iter().find(|(given, old)| given == word && old != value && !old.is_empty()) {
         Some((_, old)) => Err(repeated(word, old, value)),
         None => Ok(list.with(word, value)),
-    }
-}
-
-/// Returns true if the first page of a search finds the tag. If not, the empty list offers a longer search of the tags.
-async fn has_tag(cx: &Cx, tag: &str) -> EngineResult<bool> {
-    let args = SearchExecutions {
-        namespace: cx.namespace.clone(),
-        tag: Some(tag.to_owned()),
-        limit: Some(1),
-        ..SearchExecutions::default()
-    };
-    match cx.engine.search_executions(args).await {
-        // The text cannot be a tag's value.
-        Err(error) if matches!(error.root(), EngineError::Validation { .. }) => Ok(false),
-        found => Ok(!found?.items.is_empty()),
     }
 }
 

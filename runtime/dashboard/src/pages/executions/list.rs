@@ -3,12 +3,13 @@
 //! A *chip* shows one term of the filter, and removes it when clicked. The parameter `first` is always the link to the
 //! first page of the current list.
 
-use super::filter::{BULK_PARAMETERS, Filter, TERMS, shown_error};
+use super::filter::{BULK_PARAMETERS, Filter, TERMS};
 use super::find::{Names, names};
 use super::previews::Previews;
 use super::search::{self, Found};
 use super::states::{self, Tab};
-use super::{choice, row};
+use super::{GroupNames, choice, row};
+use crate::parts::paging::Pages;
 use crate::parts::refusal::status;
 use crate::prelude::*;
 use leasehold_contract::BulkAction;
@@ -24,22 +25,23 @@ const LIVE_READS_MAX: u64 = 2000;
 const SUGGESTED_MAX: usize = 100;
 
 pub(super) async fn show(cx: &Cx) -> Answer {
-    let first = cx.here.clone().without("cursor");
+    let first = Pages::new(cx, "cursor").first();
     let searched = Box::pin(searched(cx)).await;
     let found = searched.as_ref().ok().map(|(_, found)| &**found);
     // Refresh automatically only on the first page, and only if the search was cheap.
-    let is_live = found.is_some_and(|found| found.examined <= LIVE_READS_MAX && found.payloads_read == 0)
-        && cx.query.get("cursor").is_none();
+    let is_live = found.is_some_and(|found| found.examined <= LIVE_READS_MAX)
+        && ["cursor", "text", "payload"].iter().all(|name| cx.query.get(name).is_none());
 
     let rows = found.map_or(&[][..], |found| &found.rows);
     let (tabs, names, previews) =
         futures::join!(Box::pin(states::show(cx, &first)), Box::pin(names(cx)), Box::pin(Previews::read(cx, rows)));
+    let groups = GroupNames::read(cx, &[cx.query.get("error")]).await;
 
     let buttons = html! { @if cx.may(Scope::Submit) { (button("Submit", &cx.links.submit())) } };
     let body = html! {
         (title("Executions", buttons, html! {}))
         (tabs)
-        div.sieve { (field_with_chips(cx, &first, &names, found)) }
+        div.sieve { (field_with_chips(cx, &first, &names, &groups, found)) }
         section #matches .card {
             @match &searched {
                 Ok((filter, found)) => (matches(cx, &first, filter, found, previews.as_ref(), is_live)),
@@ -72,7 +74,7 @@ fn terms(cx: &Cx) -> Vec<(&'static str, &'static str, &str)> {
 }
 
 /// Renders the filter field, with its chips and the values to suggest while the viewer types.
-fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>) -> Html {
+fn field_with_chips(cx: &Cx, first: &Link, names: &Names, groups: &GroupNames, found: Option<&Found>) -> Html {
     let rows = || found.iter().flat_map(|found| &found.rows);
     let kinds: BTreeSet<_> = names.kinds.iter().chain(rows().map(|row| &row.kind)).cloned().collect();
     let lanes: BTreeSet<_> = names.lanes.iter().cloned().chain(rows().map(|row| row.lane_id.to_string())).collect();
@@ -98,7 +100,7 @@ fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>)
             (icon("filter"))
             @for (name, word, value) in terms(cx) {
                 @let value = value.parse().ok().filter(|_| name == "since" || name == "until").map_or_else(
-                    || if name == "error" { shown_error(value) } else { value.to_owned() },
+                    || if name == "error" { groups.shown(value) } else { value.to_owned() },
                     |at: jiff::Timestamp| cx.format(leasehold_core::time::TimestampMs(at.as_millisecond()), "%-d %b %H:%M"),
                 );
                 a.chip href=(first.clone().without(word)) title={ "Remove " (name) ":" (value) } {
@@ -109,7 +111,7 @@ fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>)
             (hidden(first))
             input #filter name="q" aria-label="Filter" list="suggested" autocomplete="off" autocapitalize="none"
                 spellcheck="false" hx-morph-skip
-                placeholder=(if terms(cx).is_empty() { "Filter, e.g. lane:mail since:2h" } else { "Add a filter" });
+                placeholder=(if terms(cx).is_empty() { "A name, an address, or a filter such as lane:mail" } else { "Add a filter" });
             ul #choices role="listbox" aria-label="Suggestions" hidden hx-morph-skip {}
 
             datalist #suggested {
@@ -132,6 +134,7 @@ fn matches(cx: &Cx, first: &Link, filter: &Filter, found: &Found, previews: Opti
     // `is_all` is true if this page has every match. `reached` is where a search stopped before it had filled the page.
     let is_all = found.next.is_none() && filter.search.cursor.is_none();
     let reached = found.next.as_ref().and_then(|next| next.parse::<SearchCursor>().ok()).filter(|_| !found.is_full());
+    let pages = Pages::new(cx, "cursor");
 
     html! {
         @if found.rows.is_empty() {
@@ -149,19 +152,25 @@ fn matches(cx: &Cx, first: &Link, filter: &Filter, found: &Found, previews: Opti
         @if !is_all || !is_live {
             div.foot {
                 p.soft {
-                    @if filter.payload.is_some() {
-                        "Searched " (plural(found.payloads_read as u64, "payload")) ". Searching by tag is faster. "
+                    @if filter.text.is_some() && !cx.has(Scope::Payloads) {
+                        "Payloads were not searched, because that needs the scope " code { "payloads" } ". "
                     }
-                    @if let Some(SearchCursor(at, _)) = reached { "Searched back to " (cx.minute(at)) "." }
+                    @if found.unreadable > 0 {
+                        "Could not search " (plural(found.unreadable, "encrypted or externally stored payload")) ". "
+                    }
+                    @if let Some(SearchCursor(at, _)) = reached {
+                        "Searched back to " (cx.minute(at)) ". " (faster(cx, first))
+                    }
                 }
                 div.row.end {
                     @if filter.search.cursor.is_some() {
                         (button("Newest", first))
+                        @if let Some(to) = pages.previous() { (button("Newer", &to)) }
                     } @else if !is_live {
                         (button("Search again", first))
                     }
                     @if let Some(next) = &found.next {
-                        (button(if found.is_full() { "Older" } else { "Search further" }, &first.clone().with("cursor", next)))
+                        (button(if found.is_full() { "Older" } else { "Search further" }, &pages.next(next)))
                     }
                 }
             }
@@ -180,24 +189,29 @@ fn nothing(cx: &Cx, first: &Link, filter: &Filter, is_all: bool) -> Html {
         (None, _) => "Nothing matches.".to_owned(),
     };
 
-    // Free text is searched for in errors, but the viewer may have meant the value of a tag.
-    let guessed = filter.search.error.as_deref().and_then(|error| error.strip_prefix(IGNORE_CASE));
-    let as_tag = guessed.filter(|_| !is_all && filter.search.tag.is_none());
-    let as_tag = as_tag.map(|text| first.clone().without("error").with("tag", format!("{ANY_KEY}={text}")));
-
     let (step, to) = match terms.last() {
         _ if filter.search.since.is_some() => ("Remove the time filter".to_owned(), first.clone().without("since")),
         Some((name, word, _)) => (format!("Remove the {name} filter"), first.clone().without(word)),
         None if filter.search.state.is_some() => ("Show all executions".to_owned(), first.clone().without("state")),
         None => ("See the first steps".to_owned(), cx.links.overview()),
     };
-    empty(
-        &text,
-        html! {
-            a.link href=(to) { (step) }
-            @if let Some(to) = as_tag { " · " a.link href=(to) { "Search the tags instead" } }
-        },
-    )
+    empty(&text, html! { a.link href=(to) { (step) } })
+}
+
+/// Offers to look for free text in one place only. That reads no payloads, and so reaches much further back.
+fn faster(cx: &Cx, first: &Link) -> Html {
+    let Some(text) = cx.query.get("text") else { return html! {} };
+    let places = [
+        ("tags", "tag", format!("{ANY_KEY}={text}")),
+        ("errors", "error", format!("{IGNORE_CASE}{text}")),
+        ("ids", "id", text.to_owned()),
+    ];
+    html! {
+        "It is faster to search only:"
+        @for (place, word, value) in places.iter().filter(|(_, word, _)| cx.query.get(word).is_none()) {
+            " " a.link href=(first.clone().without("text").with(word, value)) { (place) }
+        }
+    }
 }
 
 /// Renders the bulk actions that may apply to the matches, if a bulk job supports the filter.

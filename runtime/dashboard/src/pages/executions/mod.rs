@@ -4,14 +4,16 @@ mod change;
 mod choice;
 mod filter;
 mod find;
+mod groups;
 mod list;
+mod matcher;
 mod previews;
 mod row;
 mod search;
 mod states;
 
 pub(super) use change::conditions;
-pub(super) use filter::{instant, shown_error};
+pub(super) use groups::GroupNames;
 
 use crate::prelude::*;
 

@@ -68,7 +68,8 @@ impl Preview {
             return Self::Label(format!("Binary · {}", size(payload.len())));
         };
 
-        let line = json::compact(text).unwrap_or_else(|_| text.split_whitespace().collect::<Vec<_>>().join(" "));
+        let line = json::compact(&leasehold_input::unescaped(text))
+            .unwrap_or_else(|_| text.split_whitespace().collect::<Vec<_>>().join(" "));
         match line.char_indices().nth(PREVIEW_CHARS_MAX) {
             Some((end, _)) => Self::Text(format!("{}…", &line[..end])),
             None if line.is_empty() => Self::Empty,

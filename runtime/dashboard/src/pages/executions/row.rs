@@ -64,7 +64,10 @@ fn one(cx: &Cx, list: &Link, row: &FoundExecution, previews: Option<&Previews>) 
                 div {
                     @for (key, value) in row.tags.iter().take(TAGS_MAX) {
                         @let tag = format!("{key}={value}");
-                        a href=(list.clone().with("tag", &tag)) { code.tag { (tag) } } " "
+                        // A list has only one tag filter, so a link to a second would replace the first.
+                        @if cx.query.get("tag").is_some() { code.tag { (tag) } }
+                        @else { a href=(list.clone().with("tag", &tag)) { code.tag { (tag) } } }
+                        " "
                     }
                     @if row.tags.len() > TAGS_MAX { small { "and " (row.tags.len() - TAGS_MAX) " more" } }
                 }

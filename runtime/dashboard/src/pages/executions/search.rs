@@ -2,11 +2,10 @@
 //! search can be slow.
 
 use super::filter::Filter;
+use super::matcher::{Matcher, Verdict, place};
 use crate::prelude::*;
-use futures::{StreamExt, stream};
+use futures::future::try_join_all;
 use leasehold_contract::FoundExecution;
-use leasehold_core::ids::ExecutionId;
-use leasehold_core::search::SearchCursor;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -15,9 +14,8 @@ pub(super) const ROWS_MAX: usize = 50;
 /// A search requests no further page after this time.
 const TIME_MAX: Duration = Duration::from_secs(2);
 
-/// The maximum number of payloads that one request reads, in total and concurrently.
-const PAYLOADS_MAX: usize = 500;
-const READERS: usize = 8;
+/// The number of rows that are judged concurrently. Each may need a read of its payload.
+const READERS: usize = 16;
 
 #[derive(Default)]
 pub(super) struct Found {
@@ -26,7 +24,8 @@ pub(super) struct Found {
     pub next: Option<String>,
     /// The number of executions that the engine looked at, whether or not they matched.
     pub examined: u64,
-    pub payloads_read: usize,
+    /// The number of executions whose payload could not be searched.
+    pub unreadable: u64,
 }
 
 impl Found {
@@ -37,37 +36,37 @@ impl Found {
 
 pub(super) async fn run(cx: &Cx, filter: &Filter) -> EngineResult<Found> {
     let began = Instant::now();
+    let matcher = Matcher::new(cx, filter);
     let mut found = Found { next: filter.search.cursor.clone(), ..Found::default() };
     loop {
-        // The engine cannot filter by id or payload, so those filters need larger pages, which are filtered here.
-        let limit = match (&filter.id, &filter.payload) {
-            (Some(_), _) => 1000,
-            (None, Some(_)) => (PAYLOADS_MAX - found.payloads_read).min(100),
-            (None, None) => ROWS_MAX - found.rows.len(),
-        };
+        // The matcher may reject most rows, so it needs larger pages.
+        let limit = if matcher.is_empty() { ROWS_MAX - found.rows.len() } else { 1000 };
         let mut args = filter.search.clone();
         args.cursor = found.next.take();
         args.limit = Some(limit as u32);
-        let mut page = cx.engine.search_executions(args).await?;
+        let page = cx.engine.search_executions(args).await?;
         found.next = page.next;
         found.examined += u64::from(page.examined);
 
-        // Apply the id filter, and then check the payloads, several at a time.
-        page.items.retain(|item| filter.id.as_ref().is_none_or(|part| item.id.contains(part)));
-        let ids: Vec<_> = page.items.iter().map(|item| item.execution_id).collect();
-        let mut checks = stream::iter(ids).map(|id| has_payload(cx, id, filter.payload.as_deref())).buffered(READERS);
-        let mut items = page.items.into_iter();
-        while let (Some(item), Some(fits)) = (items.next(), checks.next().await) {
-            let place = SearchCursor(item.ended_at.unwrap_or(item.created_at).0, item.execution_id);
-            found.payloads_read += usize::from(filter.payload.is_some());
-            found.rows.extend(fits?.then_some(item));
-            // When stopping in the middle of a page, the next request must continue after this item.
-            if (found.is_full() || found.payloads_read >= PAYLOADS_MAX) && items.len() > 0 {
-                return Ok(Found { next: Some(place.to_string()), ..found });
+        let with_error = matcher.with_error(&page.items).await?;
+        let mut left = page.items.len();
+        for rows in page.items.chunks(READERS) {
+            let checks: Vec<_> = rows.iter().map(|row| matcher.judge(row, &with_error)).collect();
+            let verdicts = try_join_all(checks).await?;
+            let is_late = !matcher.is_empty() && !has_time(began).await;
+
+            for (index, (row, verdict)) in rows.iter().zip(verdicts).enumerate() {
+                left -= 1;
+                found.unreadable += u64::from(verdict == Verdict::Unreadable);
+                found.rows.extend((verdict == Verdict::Match).then(|| row.clone()));
+                // When stopping in the middle of a page, the next request must continue after this row.
+                if left > 0 && (found.is_full() || is_late && index + 1 == rows.len()) {
+                    return Ok(Found { next: Some(place(row).to_string()), ..found });
+                }
             }
         }
 
-        if found.next.is_none() || found.is_full() || found.payloads_read >= PAYLOADS_MAX || !has_time(began).await {
+        if found.next.is_none() || found.is_full() || !has_time(began).await {
             return Ok(found);
         }
     }
@@ -77,14 +76,4 @@ pub(super) async fn run(cx: &Cx, filter: &Filter) -> EngineResult<Found> {
 pub(super) async fn has_time(began: Instant) -> bool {
     tokio::task::yield_now().await;
     began.elapsed() < TIME_MAX
-}
-
-async fn has_payload(cx: &Cx, id: ExecutionId, part: Option<&str>) -> EngineResult<bool> {
-    let Some(part) = part else { return Ok(true) };
-    match cx.engine.read_execution_context(id).await {
-        Ok(context) => Ok(String::from_utf8_lossy(&context.input_payload).to_lowercase().contains(part)),
-        // Retention has removed it since the search.
-        Err(error) if matches!(error.root(), EngineError::NotFound { .. }) => Ok(false),
-        Err(error) => Err(error),
-    }
 }

@@ -8,6 +8,7 @@ mod one;
 mod picture;
 mod read;
 
+use crate::parts::paging::Pages;
 use crate::parts::sieve::{self, FILTERED_MAX, WordFilter};
 use crate::prelude::*;
 use leasehold_core::flow::PublicFlowState;
@@ -67,7 +68,7 @@ async fn list(cx: &Cx) -> Answer {
     let flows: Vec<_> = kept.by_ref().take(PAGE).collect();
     // If more of the flows that were read match, continue after the last one shown. Otherwise use the engine's cursor.
     let next = kept.next().and(flows.last()).map(|last| last.flow_id).or(page.next_cursor);
-    let first = cx.here.clone().without("after");
+    let pages = Pages::new(cx, "after");
 
     let rows = html! {
         @for flow in &flows {
@@ -97,8 +98,9 @@ async fn list(cx: &Cx) -> Answer {
         }
         @if has_pages {
             nav.foot aria-label="Pages of flows" { div.row.end {
-                @if cursor.is_some() { (button("Newest", &first)) }
-                @if let Some(next) = next { (button("Older", &first.with("after", next))) }
+                @if cursor.is_some() { (button("Newest", &pages.first())) }
+                @if let Some(to) = pages.previous() { (button("Newer", &to)) }
+                @if let Some(next) = next { (button("Older", &pages.next(&next))) }
             } }
         }
     };

@@ -64,7 +64,7 @@ async fn list(cx: &Cx) -> Answer {
         "~>Suspended",
         "~Last hour",
         "~>Completed",
-        "~>Failed",
+        "~>Failures",
         "~_Actions",
     ];
 
@@ -160,7 +160,7 @@ fn row(cx: &Cx, facts: &Facts, lane: &Lane) -> Html {
             td.num.extra { a href=(list("suspended")) { (count(in_states(stats, &[Suspended]))) } }
             td.extra { (lane_cells::trend(facts, lane, trouble.map_or(Tone::Idle, |(tone, _)| tone))) }
             td.num.extra { a href=(list("completed").with("since", "1h")) { (count(stats.last_hour.completed)) } }
-            td.num.extra { a href=(list("failed,expired").with("since", "1h")) { (count(stats.last_hour.failed)) } }
+            td.num.extra { a href=(cx.links.errors().with("lane", &lane.id)) { (count(stats.last_hour.failed)) } }
             td.num.extra { @if let Some(state) = lane.state { (switch(cx, &lane.id, state)) } }
         }
     }

@@ -6,6 +6,7 @@
 use super::{action, amount, ask_switch, is_changed, may_change, number, share};
 use crate::fields::refused;
 use crate::pages::schedules::words;
+use crate::parts::figures::listed;
 use crate::prelude::*;
 use leasehold_contract::{
     BudgetStatus, GetBudgetStatus, ResetBudget, ResumeBudget, StopBudget, StopWork, UpdateBudget,
@@ -44,11 +45,26 @@ fn usage(budget: &BudgetStatus, dimension: &str) -> Html {
     )
 }
 
-/// Returns the icon, the colour and the text for a budget that is stopped or spent.
+/// Returns true if work waits although something is left, because the amounts that it reserves do not fit.
+const fn is_too_low(budget: &BudgetStatus) -> bool {
+    budget.waiting > 0 && !budget.stopped && budget.spent_dimension.is_none()
+}
+
+/// Lists what is neither used nor reserved of each limit: `200 tokens and 5 cents`.
+fn left(budget: &BudgetStatus) -> String {
+    let amount = |(name, limit): (&String, &u64)| {
+        let free = limit.saturating_sub(of(&budget.usage, name)).saturating_sub(of(&budget.reserved, name));
+        format!("{} {name}", grouped(free))
+    };
+    listed(&budget.hard_limits.iter().map(amount).collect::<Vec<_>>(), "and")
+}
+
+/// Returns the icon, the colour and the text for a budget that holds work back.
 const fn label(budget: &BudgetStatus) -> Option<(&'static str, Tone, &'static str)> {
     match budget.spent_dimension {
         _ if budget.stopped => Some(("suspended", Tone::Late, "Stopped")),
         Some(_) => Some(("failed", Tone::Bad, "Spent")),
+        None if is_too_low(budget) => Some(("warning", Tone::Late, "Work is waiting")),
         None => None,
     }
 }
@@ -82,6 +98,9 @@ pub(super) fn rows(cx: &Cx, budgets: &[BudgetStatus]) -> Html {
                 td.two.wrap {
                     @for dimension in all.iter().take(DIMENSIONS_SHOWN) {
                         div { (usage(budget, dimension)) " " span.soft { (dimension) } }
+                        @if let reserved @ 1.. = of(&budget.reserved, dimension) {
+                            small { "and " (grouped(reserved)) " reserved" }
+                        }
                     }
                     @if all.len() > DIMENSIONS_SHOWN { small { "and " (all.len() - DIMENSIONS_SHOWN) " more" } }
                     @if all.is_empty() { (dash()) }
@@ -106,6 +125,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     let budget = cx.cached(cx.path.get("id").unwrap_or_default(), 2000, read(cx)).await?;
     let id = budget.budget_id.to_string();
     let name = name(&budget);
+    let zone = budget.reset_cron.as_ref().map(|_| budget.reset_time_zone.as_deref().unwrap_or("UTC"));
 
     let rows = html! {
         @for dimension in dimensions(&budget) {
@@ -144,6 +164,12 @@ pub(super) async fn show(cx: &Cx) -> Answer {
                 " Work that uses it waits until you raise the limit or the budget resets."
             }))
         }
+        @if is_too_low(&budget) && !budget.hard_limits.is_empty() {
+            (notice(Tone::Late, html! {
+                b { "This budget has " (left(&budget)) " left, and holds back " (plural(budget.waiting, "execution")) "." }
+                " Work that needs more waits until a reservation ends, you raise the limit or the budget resets."
+            }))
+        }
 
         div.split {
             (card("Usage", html! { small { "since the last reset" } }, amounts))
@@ -156,13 +182,14 @@ pub(super) async fn show(cx: &Cx) -> Answer {
                     dd { @match (&budget.reset_cron, budget.reset_interval_ms) {
                         (Some(text), _) => {
                             (words::cron(text).as_ref().unwrap_or(text))
-                            span.faint { " · " (budget.reset_time_zone.as_deref().unwrap_or("UTC")) }
+                            @if let Some(zone) = zone { span.faint { " · " (zone) } }
                         },
                         (None, 0) => "Only manually",
                         (None, ms) => (words::every(ms)),
                     } }
                     @if let Some(at) = budget.next_reset_at {
-                        dt { "Next reset" } dd { (cx.minute(at.0)) span.faint { " · " (cx.ago(at.0)) } }
+                        dt { "Next reset" }
+                        dd { (cx.zoned(at.0, zone, "%H:%M")) span.faint { " · " (cx.ago(at.0)) } }
                     }
 
                     dt { "When exceeded" }
@@ -249,7 +276,7 @@ fn changes(cx: &Cx, budget_id: BudgetId) -> EngineResult<UpdateBudget> {
             ("hard", None) => args.remove_hard_limits.push(dimension),
             ("hard", Some(limit)) => args.hard_limits.extend([(dimension, limit)]),
             // The engine takes a soft limit of 0 as none, so an empty field is sent as 0.
-            (_, Some(0)) => return Err(refused(name, &"enter at least 1, or nothing for no warning")),
+            (_, Some(0)) => return Err(refused(&super::label(name), &"enter at least 1, or nothing for no warning")),
             (_, limit) => args.soft_limits.extend([(dimension, limit.unwrap_or(0))]),
         }
     }

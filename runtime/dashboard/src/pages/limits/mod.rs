@@ -5,6 +5,7 @@ mod load;
 mod quota;
 mod quota_forms;
 
+use crate::fields::refused;
 use crate::parts::paging::by_cursor;
 use crate::prelude::*;
 use futures::future::join_all;
@@ -64,11 +65,21 @@ fn limited(limit: u64) -> Option<u64> {
 /// Parses a number from the form, allowing thousands separators. Returns `None` for an empty field.
 fn number(cx: &Cx, name: &str) -> EngineResult<Option<u64>> {
     const SEPARATORS: [char; 5] = [',', '_', ' ', '\u{a0}', '\u{202f}'];
-    cx.form.read(name, |text: &str| {
+    let read = |text: &str| {
         let is_grouped = text.split(SEPARATORS).skip(1).all(|group| group.len() == 3);
         let number = text.replace(SEPARATORS, "").parse().ok().filter(|_| is_grouped);
-        number.ok_or("enter a whole number such as 50000")
-    })
+        number.ok_or_else(|| refused(&label(name), &"enter a whole number such as 50000"))
+    };
+    cx.form.get(name).map(read).transpose()
+}
+
+/// Returns the words for a field in an error. A budget's fields are named `hard DIMENSION` and `soft DIMENSION`.
+fn label(name: &str) -> String {
+    match name.split_once(' ') {
+        Some(("hard", dimension)) => format!("limit of {dimension}"),
+        Some(("soft", dimension)) => format!("warning for {dimension}"),
+        _ => name.to_owned(),
+    }
 }
 
 /// Returns true if the viewer changed a number, by comparing it with the hidden field `was NAME` of [`amount`].

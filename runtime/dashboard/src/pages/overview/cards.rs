@@ -7,7 +7,7 @@ use leasehold_contract::{ERROR_STEP_MS, PendingApproval};
 use leasehold_core::ids::LaneId;
 use leasehold_core::state::LaneState;
 use leasehold_core::state::PublicState::{
-    Active, Completed, Delayed, Failed, RateLimited, Resumable, Suspended, Waiting, WaitingChildren,
+    Active, Completed, Delayed, Expired, Failed, RateLimited, Resumable, Suspended, Waiting, WaitingChildren,
 };
 
 const ROWS_MAX: usize = 3;
@@ -87,9 +87,9 @@ pub(super) fn counts(cx: &Cx, facts: &Facts) -> Html {
         (Completed, hour.completed, format!("in {window}"), list("completed").with("since", &since)),
         (
             Failed,
-            hour.failed,
-            format!("{} in {window}", percent(hour.failed, hour.ended)),
-            list("failed,expired").with("since", &since),
+            in_states(total, &[Failed, Expired]),
+            format!("{} failed in {window}", percent(hour.failed, hour.ended)),
+            list("failed,expired"),
         ),
     ];
 
@@ -120,7 +120,7 @@ pub(super) fn lanes(cx: &Cx, facts: &Facts) -> Html {
         }
         (more("All lanes", &cx.links.lanes()))
     };
-    let headings = ["Lane", ">Oldest", ">Waiting", "~Busy slots", "~Last hour", "~>Completed", "~>Failed"];
+    let headings = ["Lane", ">Oldest", ">Waiting", "~Busy slots", "~Last hour", "~>Completed", "~>Failures"];
     let body = if shown.is_empty() {
         empty("No lane has had work lately.", html! { a.link href=(cx.links.executions()) { "Show the executions" } })
     } else {
@@ -166,7 +166,7 @@ fn lane_row(cx: &Cx, facts: &Facts, lane: &Lane) -> Html {
             td.num.extra { a href=(list("completed").with("since", &since)) { (count(stats.last_hour.completed)) } }
             td.num.extra {
                 @let is_bad = lane.trouble == Some(Trouble::Failing) && failed > 0;
-                a.toned[is_bad].bad[is_bad] href=(list("failed,expired").with("since", &since)) { (count(failed)) }
+                a.toned[is_bad].bad[is_bad] href=(cx.links.errors().with("lane", &lane.id)) { (count(failed)) }
             }
         }
     }
@@ -194,7 +194,7 @@ pub(super) fn errors(cx: &Cx, facts: &Facts) -> Html {
                             (group.sample.lines().find(|line| !line.trim().is_empty()).unwrap_or("No reason given"))
                         }
                         @if group.failed > 0 {
-                            b.toned[is_bad].bad[is_bad] { (grouped(group.failed)) }
+                            b.toned[is_bad].bad[is_bad] title="Permanent failures" { (grouped(group.failed)) }
                         } @else {
                             small { (grouped(group.retried)) " retried" }
                         }

@@ -54,7 +54,7 @@ impl Trouble {
 pub(crate) struct Lane {
     pub id: LaneId,
     pub stats: LaneStats,
-    /// Known only for the lanes that are shown.
+    /// Known only for the lanes that are shown, and for those that a finding calls paused or disabled.
     pub state: Option<LaneState>,
     /// True if the lane lets fair keys take turns. Like `state`, it is read only for the lanes that are shown.
     pub is_fair: bool,
@@ -66,6 +66,8 @@ pub(crate) struct Lane {
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Slots {
     pub all: u64,
+    /// The busy slots of the workers that also serve other lanes, whichever lane's work they run.
+    pub shared_busy: u64,
     /// False if a worker did not report its number of slots.
     pub is_known: bool,
 }
@@ -224,13 +226,19 @@ pub(crate) fn lane(stats: LaneStats, workers: Option<&WorkerPage>, found: &[Find
     let id = stats.lane_id.clone()?;
     let serving = workers.iter().flat_map(|page| &page.items).filter(|worker| worker.lanes.contains(&id));
     let slots = serving.fold(None, |sum: Option<Slots>, worker| {
-        let sum = sum.unwrap_or(Slots { all: 0, is_known: true });
+        let sum = sum.unwrap_or(Slots { all: 0, shared_busy: 0, is_known: true });
         let all = sum.all + u64::from(worker.slots.unwrap_or(0));
-        Some(Slots { all, is_known: sum.is_known && worker.slots.is_some() })
+        let shared_busy = sum.shared_busy + if worker.lanes.len() > 1 { worker.busy.into() } else { 0 };
+        Some(Slots { all, shared_busy, is_known: sum.is_known && worker.slots.is_some() })
     });
-    let troubles = found.iter().filter(|found| found.lane_id.as_ref() == Some(&id)).filter_map(Trouble::of);
-    let trouble = troubles.min();
-    Some(Lane { id, stats, state: None, is_fair: false, slots, trouble })
+    let own = || found.iter().filter(|found| found.lane_id.as_ref() == Some(&id));
+    let trouble = own().filter_map(Trouble::of).min();
+    let state = own().find_map(|found| match found.code.as_str() {
+        "lane_paused" => Some(LaneState::Paused),
+        "lane_disabled" => Some(LaneState::Disabled),
+        _ => None,
+    });
+    Some(Lane { id, stats, state, is_fair: false, slots, trouble })
 }
 
 /// Fills in `state` and `is_fair`. Leaves the state unknown if it cannot be read.
@@ -247,6 +255,15 @@ fn sort(lanes: &mut [Lane]) {
     lanes.sort_by_key(|lane| {
         let waits = lane.stats.oldest_runnable_ms.is_some_and(|ms| ms >= SHARED_MS);
         let traffic = lane.stats.last_hour.created.checked_ilog2();
-        (lane.trouble.is_none(), lane.trouble, lane.is_idle(), lane.is_stopped(), !waits, Reverse(traffic))
+        let is_stranded = lane.is_stopped() && lane.stats.runnable > 0;
+        (
+            lane.trouble.is_none(),
+            lane.trouble,
+            !is_stranded,
+            lane.is_idle(),
+            !waits,
+            lane.is_stopped(),
+            Reverse(traffic),
+        )
     });
 }

@@ -2,11 +2,11 @@
 
 use super::facts::{Facts, Lane, Trouble, in_states};
 use crate::prelude::*;
-use leasehold_contract::{Finding, Severity};
+use leasehold_contract::{BulkFilter, Finding, Severity};
 use leasehold_core::access::lane_owner;
 use leasehold_core::explain::Cause;
 use leasehold_core::ids::Namespace;
-use leasehold_core::state::PublicState;
+use leasehold_core::state::{LaneState, PublicState};
 use leasehold_core::steps::UNDO_TAG;
 use std::collections::BTreeSet;
 
@@ -129,18 +129,28 @@ fn remedy(cx: &Cx, found: &Finding) -> Option<(&'static str, Link)> {
     })
 }
 
-/// Renders an operator's buttons for a `kind_failing` finding: pause its lane, and replay the executions with its
-/// error.
+/// Renders an operator's buttons for a `kind_failing` finding: pause its lane, and replay its kind's failed
+/// executions.
 fn of_failures(cx: &Cx, facts: &Facts, found: &Finding) -> Option<Html> {
     let id = found.subject.as_ref().filter(|_| found.code == "kind_failing" && cx.may(Scope::Operate))?;
     let group = facts.errors.iter().flat_map(|page| &page.items).find(|group| group.id == *id)?;
     let running = facts.lanes.iter().find(|lane| Some(&lane.id) == found.lane_id.as_ref() && !lane.is_stopped());
+
+    // The finding counts all errors of the kind, so the button replays them all.
+    let groups = facts.errors.iter().flat_map(|page| &page.items);
+    let alike = groups.filter(|other| other.namespace == group.namespace && other.kind == group.kind);
+    let searches = alike.filter(|other| other.failed > 0 && !other.is_rejection()).map(|other| other.search.clone());
+    let failures = searches.reduce(|one, other| {
+        let since = [one.since, other.since].into_iter().flatten().min_by_key(|at| at.0);
+        BulkFilter { error: None, since, ..one }
+    });
+
     Some(html! {
         @if let Some(lane) = running {
             (ask("Pause lane", &cx.links.lane_state(lane.id.as_str(), "paused").back_to(&cx.here)))
         }
-        @if group.failed > 0 {
-            @let list = cx.links.search(&group.search.clone().into());
+        @if let Some(failures) = failures.filter(|_| group.failed > 0) {
+            @let list = cx.links.search(&failures.into());
             (ask("Replay all", &cx.links.change_all("replay", &list).back_to(&cx.here)))
         } @else {
             (button("Show the error", &cx.links.errors().with("group", id)))
@@ -191,13 +201,27 @@ pub(super) fn verdict(cx: &Cx, facts: &Facts) -> (String, String) {
         if let well @ 1.. = facts.lanes.iter().filter(keeps_up).count() {
             sentences.push(counted(well, "lane", "is keeping up.", "are keeping up."));
         }
-        if facts.found().is_empty() && cx.namespace.is_none() {
+        let is_limited = in_states(&facts.stats.total, &[PublicState::RateLimited]) > 0;
+        if facts.found().is_empty() && cx.namespace.is_none() && !is_limited {
             sentences.push("Nothing is stuck.".to_owned());
         }
     }
 
-    if let stopped @ 1.. = facts.lanes.iter().filter(|lane| lane.is_stopped()).count() {
-        sentences.push(counted(stopped, "lane", "is paused.", "are paused."));
+    // Neither of these is a finding by itself, but the operator must not overlook them.
+    for (states, one, several) in [
+        (&[PublicState::Failed, PublicState::Expired][..], "is still failed.", "are still failed."),
+        (&[PublicState::RateLimited], "is waiting for a limit.", "are waiting for a limit."),
+    ] {
+        if let number @ 1.. = in_states(&facts.stats.total, states) {
+            sentences.push(counted(number as usize, "execution", one, several));
+        }
+    }
+    for (state, one, several) in
+        [(LaneState::Paused, "is paused.", "are paused."), (LaneState::Disabled, "is disabled.", "are disabled.")]
+    {
+        if let number @ 1.. = facts.lanes.iter().filter(|lane| lane.state == Some(state)).count() {
+            sentences.push(counted(number, "lane", one, several));
+        }
     }
     if let Err(error) = &facts.workers {
         sentences.push(format!("Could not load the workers. {}", sentence(error)));

@@ -7,9 +7,9 @@ use leasehold_core::state::PublicState;
 /// The maximum number of points in a trend.
 const POINTS_MAX: usize = 20;
 
-/// Renders the number of running executions beside the slots of the lane's workers.
+/// Renders how many slots of the lane's workers are busy. Work of another lane can occupy them too.
 pub(crate) fn busy_slots(facts: &Facts, lane: &Lane) -> Html {
-    let busy = in_states(&lane.stats, &[PublicState::Active]);
+    let busy = in_states(&lane.stats, &[PublicState::Active]).max(lane.slots.map_or(0, |slots| slots.shared_busy));
     html! {
         (gauge(busy, lane.slots.map_or(busy, |slots| slots.all), Tone::Run))
         @match lane.slots {

@@ -3,9 +3,9 @@
 //! Each `ask_` function shows a confirmation, and the function without that prefix handles its `POST`.
 
 use crate::fields::refused;
-use crate::pages::executions::instant;
 use crate::parts::refusal::absent;
 use crate::prelude::*;
+use crate::typed_time::past;
 use leasehold_contract::{
     BACKFILL_TIMES_MAX, BackfillSchedule, DeleteSchedule, GetSchedule, PauseSchedule, ResumeSchedule, ScheduleAnswer,
     ScheduleOutcome, ScheduleState, ScheduleView, TriggerSchedule,
@@ -158,8 +158,8 @@ pub(super) async fn ask_backfill(cx: &Cx) -> Answer {
 /// the field `counted`, creates the runs.
 pub(super) async fn backfill(cx: &Cx) -> Answer {
     let (schedule, _) = read(cx).await?;
-    let from = instant(cx, "from", &cx.form.need::<String>("from")?)?;
-    let until = cx.form.get("until").map_or(Ok(cx.now), |text| instant(cx, "until", text))?.min(cx.now);
+    let from = past(cx, "from", &cx.form.need::<String>("from")?)?;
+    let until = cx.form.get("until").map_or(Ok(cx.now), |text| past(cx, "until", text))?.min(cx.now);
     if from >= until {
         return Err(refused("from", &"enter a time in the past, before the end of the range"));
     }

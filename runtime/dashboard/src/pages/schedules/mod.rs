@@ -171,7 +171,7 @@ fn row(cx: &Cx, schedule: &ScheduleView, outcome: Outcome) -> Html {
 
             td.two {
                 @match schedule.next_at {
-                    Some(at) => { (cx.ago(at.0.max(cx.now))) small { (cx.minute(at.0)) } },
+                    Some(at) => { (cx.ago(at.0.max(cx.now))) small { (cx.zoned(at.0, zone(schedule), "%H:%M")) } },
                     None => (dash()),
                 }
             }

@@ -21,7 +21,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
 
     let counts = schedule.counts;
     let cells = [
-        ("Started", count(counts.started), html! { "runs were created" }),
+        ("On schedule", count(counts.started), html! { "without manual runs and backfills" }),
         ("Skipped", count(counts.skipped), html! { "due to an overlap or a pause" }),
         ("Missed", count(counts.missed), html! { "too late, or the timing changed" }),
         ("Rejected", count(counts.refused), html! { "the run could not be created" }),
@@ -52,7 +52,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         }
         @if let Some(at) = schedule.ahead_at {
             (notice(Tone::Late, html! {
-                "The clock moved backwards. The schedule will not run until " (cx.minute(at.0)) "."
+                "The clock moved backwards. The schedule will not run until " (cx.zoned(at.0, zone(schedule), "%H:%M")) "."
             }))
         }
 
@@ -116,7 +116,7 @@ fn runs(cx: &Cx, schedule: &ScheduleView, outcomes: &[Outcome]) -> Html {
         @for (run, outcome) in schedule.runs.iter().zip(outcomes) {
             tr {
                 th scope="row" { (shown(cx, run, *outcome)) }
-                td { (cx.exact(run.scheduled_at.0)) }
+                td { (cx.zoned(run.scheduled_at.0, zone(schedule), "%H:%M:%S")) }
                 td.soft.extra {
                     @match run.cause {
                         RunCause::Trigger => "Manual",
@@ -161,8 +161,8 @@ fn details(cx: &Cx, schedule: &ScheduleView) -> Html {
                 @if let Some(ms) = schedule.catch_up_window_ms { " from the last " (duration(ms)) }
             }
 
-            @if let Some(at) = schedule.starts_at { dt { "Starts" } dd { (cx.minute(at.0)) } }
-            @if let Some(at) = schedule.ends_at { dt { "Ends" } dd { (cx.minute(at.0)) } }
+            @if let Some(at) = schedule.starts_at { dt { "Starts" } dd { (cx.zoned(at.0, zone(schedule), "%H:%M")) } }
+            @if let Some(at) = schedule.ends_at { dt { "Ends" } dd { (cx.zoned(at.0, zone(schedule), "%H:%M")) } }
             dt { "Changed" } dd { (cx.exact(schedule.updated_at.0)) }
         }
         (shell(&actions::line(schedule, "show", &[])))

@@ -23,8 +23,8 @@ const HEADINGS: [&str; 10] = [
     "~>Workers",
     "~>Rate",
     "~>Completed",
-    ">Failed",
-    "~>Retried",
+    ">Failures",
+    "~>Retries",
     "~>Mean run time",
     "~>Longest",
     "_Actions",
@@ -123,7 +123,7 @@ fn row(cx: &Cx, Row { stats, task }: &Row, counted: Option<&KindPage>) -> Html {
     let lane = &stats.lane_id;
     let counts = stats.counts;
     let all = cx.links.executions().with("kind", kind).with("lane", lane);
-    let ended = |state| all.clone().with("state", state).with("since", "1h");
+    let completed = all.clone().with("state", "completed").with("since", "1h");
     let form = match task {
         Some(task) => cx.links.submit().with("task", kind).with("of", &task.namespace),
         None => cx.links.submit().with("kind", kind).with("in", &stats.namespace),
@@ -154,11 +154,11 @@ fn row(cx: &Cx, Row { stats, task }: &Row, counted: Option<&KindPage>) -> Html {
                 }
             }
 
-            td.num.extra { (known(html! { a href=(ended("completed")) { (count(counts.completed)) } })) }
+            td.num.extra { (known(html! { a href=(completed) { (count(counts.completed)) } })) }
             td.num {
                 @if counts.failed > 0 {
                     small.extra { (percent(counts.failed, counts.ended)) " · " }
-                    a.toned.bad href=(ended("failed,expired")) { (grouped(counts.failed)) }
+                    a.toned.bad href=(cx.links.errors().with("kind", kind).with("lane", lane)) { (grouped(counts.failed)) }
                 } @else { (known(count(0))) }
             }
             td.num.extra { (known(count(stats.retried))) }

@@ -78,7 +78,7 @@ async fn a_worker_shows_its_slots_and_the_work_in_its_hands() {
     let page = click(&viewer, &list, MARKUP).await;
     assert!(page.link(MARKUP).ends_with(&id.plain()));
     viewer.get("/lane?name=default").await.says("version 2.1");
-    viewer.get("/workers?lane=other").await.says("No workers are registered.");
+    viewer.get("/workers?lane=other").await.says("No registered worker serves the lane other.");
     assert_eq!(
         viewer.get("/worker?in=default&instance=gone").await.says("no longer registered").status,
         StatusCode::NOT_FOUND

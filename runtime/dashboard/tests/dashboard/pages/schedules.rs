@@ -75,7 +75,7 @@ async fn a_schedule_shows_its_times_in_its_zone_and_its_runs_with_their_outcomes
     eventually("it has run again", async || stored(&site, &name).await.counts.started == 2).await;
     let root = site.root().await;
     let page = root.get(&page.address).await;
-    assert_eq!(page.says("Started 2").says("Missed 1").all("tbody th"), ["Waiting", "Failed"]);
+    assert_eq!(page.says("On schedule 2").says("Missed 1").all("tbody th"), ["Waiting", "Failed"]);
     assert_eq!(click(&root, &page, "Search all runs").await.all("tbody tr").len(), 2);
 }
 

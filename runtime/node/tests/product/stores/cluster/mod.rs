@@ -1,6 +1,7 @@
 //! Several processes as one cluster on one store.
 
 mod commands;
+mod dashboard;
 mod gateway;
 mod manifests;
 mod mistakes;
