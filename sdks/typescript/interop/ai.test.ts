@@ -7,7 +7,7 @@ import { Codec, encryption, type Execution, Transient, Wait, type Worker } from 
 import { durable } from "leasehold/ai";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
-import { engine, folder, node, root, until, worker } from "../test/rig.js";
+import { engine, folder, node, parked, root, until, worker } from "../test/rig.js";
 import { shop } from "./shop.js";
 
 const budget = crypto.randomUUID();
@@ -113,17 +113,19 @@ test("with encryption an approval parks until showArguments is set, unless it wa
   const { leasehold, client, file, subjects } = await world(1000, undefined, codec);
   const options: { showArguments?: boolean } = {};
   const agent = new ToolLoopAgent(shop(file));
-  const own = worker({ codec }).on("t", async (_, steps) => {
+  const own = worker({ codec, url: leasehold.url }).on("t", async (_, steps) => {
     const { text } = await durable(agent, options).generate(ask([REFUND]));
     await steps.sleep("later", { minutes: 1 });
     return text;
   });
-  await leasehold.start(own);
+  await own.start();
   const run = await client.submit("t", null);
-  await expect(run.result()).rejects.toThrow("unencrypted; set showArguments: true");
+  expect(await parked(run, 1)).toContain("unencrypted; set showArguments: true");
   expect(await subjects()).toEqual([]);
+  await own.stop();
 
   options.showArguments = true;
+  await leasehold.start(own);
   await leasehold.advance({ hours: 1 });
   expect(await subjects()).toEqual(['refund {"cents":5}']);
 
@@ -162,8 +164,8 @@ test.for(["generate", "stream"] as const)("%s returns the content that a plain a
   expect([await run.result(), (await frames(run)).join("")]).toEqual([await plain.responseMessages, await plain.text]);
 });
 
-test("structured output is stored, and a missing usage and a changed prompt are logged", async () => {
-  const { start, log } = await world();
+test("structured output is stored, a missing usage counts as the reserve, and a changed prompt is logged", async () => {
+  const { start, log, spent } = await world();
   const usage = { inputTokens: {}, outputTokens: {} };
   const doGenerate = vi.fn().mockResolvedValue({
     content: [{ type: "text", text: "[1]" }],
@@ -176,11 +178,16 @@ test("structured output is stored, and a missing usage and a changed prompt are 
     output: Output.json(),
     telemetry: { isEnabled: false },
   };
-  const run = await start(
-    async () => (await durable(generateText, { budget })({ ...settings, prompt: crypto.randomUUID() })).output,
+  const generate = durable(generateText, { budget, reserve: 7 });
+  const run = await start(async () => (await generate({ ...settings, prompt: crypto.randomUUID() })).output);
+  expect([await run.result(), doGenerate.mock.calls.length, await spent()]).toEqual([[1], 1, 7]);
+  expect(log.join()).toMatch(/responses to a different prompt/);
+
+  const other = await world();
+  const unreserved = other.start(
+    async () => (await durable(generateText, { budget })({ ...settings, prompt: "Hi" })).output,
   );
-  expect([await run.result(), doGenerate.mock.calls.length]).toEqual([[1], 1]);
-  expect(log.join()).toMatch(/does not report token usage.*responses to a different prompt/);
+  await expect(unreserved).rejects.toThrow("does not report token usage");
 });
 
 test("parallel agents ask in turn, a timeout denies, and a policy cannot change its verdict", async () => {

@@ -74,8 +74,8 @@ class Engine implements AsyncDisposable {
   readonly #stubs: Deployment["handlers"] = new Map();
   /** The ids of the failed messages that have paused their mailbox, and have been reported. */
   readonly #poisons = new Set<string>();
-  /** Rejects when a handler misuses steps, which ends any wait of the test. */
-  readonly #misuse = deferred<never>();
+  /** Rejects when a handler misuses steps, which ends any wait of the test. Once thrown, it is replaced. */
+  #misuse = deferred<never>();
   /** A misuse that no call has thrown yet. */
   #unseen?: Error;
 
@@ -203,6 +203,10 @@ class Engine implements AsyncDisposable {
         if (answer.outcome !== "busy" || performance.now() >= until) return answer;
       }
     } catch (error) {
+      if (this.#unseen) {
+        this.#misuse = deferred<never>();
+        void optional(this.#misuse.promise);
+      }
       this.#unseen = undefined;
       throw error;
     } finally {

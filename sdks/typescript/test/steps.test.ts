@@ -199,7 +199,12 @@ test("the kit exposes effects outside steps, a misuse and a run that cannot end"
   const stuck = (await e.client.submit("stuck")).result();
   await expect(stuck).rejects.toThrow(StillRunning);
   await expect(stuck).rejects.toThrow(/silence/);
-  await expect((await e.client.submit("nested")).result()).rejects.toThrow(/"inner" at .*steps\.test\.ts.*in the body/);
+  const nested = await e.client.submit("nested");
+  await expect(nested.result()).rejects.toThrow(/"inner" at .*steps\.test\.ts.*in the body/);
+
+  // A misuse that has been reported does not fail the rest of the test.
+  await nested.cancel();
+  await (await e.client.submit("leaky")).result();
 });
 
 test("a replay that keeps a step after an undone one is refused", async () => {

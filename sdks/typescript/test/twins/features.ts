@@ -179,7 +179,9 @@ const past = {
       callOptionsSchema: z.object({ name: z.string() }),
       prepareCall: ({ options, ...call }) => ({ ...call, model: twin.model(options.name) }),
     });
-    const ask = async (name: string) => (await twin.wrap(accounts).generate({ prompt: "Hi", options: { name } })).text;
+    // The prompts are equal, and a hook tells the runs apart, so each needs a name.
+    const ask = async (name: string) =>
+      (await twin.wrap(accounts, { name }).generate({ prompt: "Hi", options: { name } })).text;
     const answers = await inTurn(twin, ask);
     await twin.sleep();
     return answers;

@@ -65,13 +65,16 @@ export async function table() {
   return { cases, named, start, judged, faults };
 }
 
-/** Returns the name of an error, and the library's classes that it belongs to by both of their tests. */
-function classes(error: unknown): string[] {
+/**
+ * Returns the name of an error, and the library's classes that it belongs to by both of their tests. A provider's
+ * package can have its own copy of those classes, so the error of a plain play need not pass `instanceof`.
+ */
+function classes(error: unknown, { isPlain = false } = {}): string[] {
   const matches = ([, Class]: [string, unknown]) =>
     typeof Class === "function" &&
     "isInstance" in Class &&
     (Class as typeof ai.AISDKError).isInstance(error) &&
-    error instanceof Class;
+    (isPlain || error instanceof Class);
   const names = Object.entries(ai)
     .filter(matches)
     .map(([name]) => name);
@@ -92,7 +95,7 @@ async function run(twin: Twin): Promise<unknown> {
 export function playPlain(twin: Twin): Promise<object> {
   return run(twin).then(
     (answer) => ({ answer }),
-    (error: Error) => ({ error: classes(error), reason: error.message }),
+    (error: Error) => ({ error: classes(error, { isPlain: true }), reason: error.message }),
   );
 }
 
@@ -126,7 +129,10 @@ export async function finish({ client }: Engine, twin: Twin, execution: leasehol
     try {
       outcome = { answer: await execution.result() };
     } catch (error) {
-      if (!(error instanceof leasehold.ExecutionFailed)) {
+      if (twin.row.given.parks && error instanceof Error && error.message.startsWith("Misuse of steps")) {
+        await execution.cancel();
+        outcome = { error: classes(twin.error ?? error), category: "parked", reason: error.message };
+      } else if (!(error instanceof leasehold.ExecutionFailed)) {
         const [approval] = (await client.call("list_approvals", {})).items;
         if (!approval) throw error;
         subjects.push(approval.subject);
