@@ -116,6 +116,12 @@ def test_a_429_on_each_kind_of_call_changes_no_outcome(leasehold, mock_server):
         run = Client().submit("t", timeout=3600)
         assert Client().actor(Cart, "a").ask(Cart.add) == 7
         assert run.result(PATIENCE) == 0
-        (listed,) = eventually(lambda: Client().call("list_workers")["items"])
+        eventually(lambda: len(Client().call("list_workers")["items"]) == 2)
+        tasks, actors = listed = Client().call("list_workers")["items"]
+    assert actors["worker_instance_id"] == tasks["worker_instance_id"] + "-actors"
+    assert [(one["lanes"], one["slots"]) for one in listed] == [
+        (["default"], worker._slots),
+        (["leasehold.actors"], worker._slots),
+    ]
     assert runs == {"method": 1, "step": 1}
     assert "leasehold.timeouts" not in json.dumps(listed)

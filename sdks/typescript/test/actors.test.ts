@@ -40,6 +40,15 @@ async function started(options?: { rerun: boolean }) {
   return { e, w, log, notes, act: (act: Handlers["act"]) => (e.stub(Log, { act }), log.act()) };
 }
 
+test("the slots for tasks and those for actors are listed separately", async () => {
+  const { e } = await started();
+  const { items } = await e.client.call("list_workers", {});
+  expect(items.map(({ lanes, slots }) => [lanes, slots])).toEqual([
+    [["default"], items[0]?.slots],
+    [["leasehold.actors"], items[0]?.slots],
+  ]);
+});
+
 test("a wrong definition or call is refused with its remedy", async () => {
   expect(() => actor("a", { state: {}, methods: { then: method() } })).toThrow("rename the method");
   expect(() => actor("a b")).toThrow("without slashes, commas or spaces");

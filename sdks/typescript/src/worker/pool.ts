@@ -146,14 +146,15 @@ export class Pool implements Host {
     }
 
     const { name: worker_id, namespace } = plan;
-    const slots = plan.slots * (tasks.length > 0 && actors.length > 0 ? 2 : 1);
-    const kinds = [...plan.handlers.keys()].slice(0, 256);
-    this.#presence = new Presence(
-      this,
-      { ...this.offer, worker_id, namespace, slots, kinds },
-      plan.schedules,
-      (signal) =>
-        this.#catalogue.declare([...plan.handlers.values()], this.#offerFor(this.#slots).lanes, namespace, signal),
+    const entries = [this.#slots, this.#actorSlots].map((slots) => {
+      const own = [...plan.handlers].filter(([, { actor }]) => !!actor === (slots === this.#actorSlots));
+      const kinds = own.map(([kind]) => kind).slice(0, 256);
+      return { ...this.#offerFor(slots), worker_id, namespace, slots: plan.slots, kinds };
+    });
+    // Listed, slots without handlers would make their lane look served.
+    const listed = entries.filter(({ lanes }) => lanes.length > 0);
+    this.#presence = new Presence(this, { namespace, entries: listed }, plan.schedules, (signal) =>
+      this.#catalogue.declare([...plan.handlers.values()], this.#offerFor(this.#slots).lanes, namespace, signal),
     );
   }
 
@@ -191,7 +192,9 @@ export class Pool implements Host {
     const actors = new Set(handlers.flatMap(({ actor }) => (actor ? `leasehold.actor.${actor.name}` : [])));
     const capabilities = [...this.plan.capabilities, ...steps, ...actors];
     const served = lanes.length > 0 ? [...new Set(lanes)] : ["default"];
-    return { worker_instance_id: this.#id, lanes: handlers.length > 0 ? served : [], capabilities };
+    // The server counts busy slots by instance, so a second set of slots needs its own id.
+    const suffix = isForActors && handlers.length < this.plan.handlers.size ? "-actors" : "";
+    return { worker_instance_id: this.#id + suffix, lanes: handlers.length > 0 ? served : [], capabilities };
   }
 
   #pollOfferFor(slots: Slots): Offer {

@@ -27,7 +27,8 @@ export class Presence {
 
   constructor(
     private readonly host: { connection: Connection; logger: Logger; plan: { codec: Codec } },
-    private readonly worker: Wire["RegisterWorker"],
+    /** The worker has one entry in the list for each set of slots. */
+    private readonly worker: { namespace?: string; entries: Wire["RegisterWorker"][] },
     private readonly schedules: Map<string, Schedule[]>,
     private readonly declareTasks: (signal: AbortSignal) => Promise<void>,
   ) {
@@ -39,11 +40,11 @@ export class Presence {
     const { connection, logger } = this.host;
     const options = { signal: this.#leaving.signal, repeatable: true, overloadMs: ANNOUNCE_RETRY_MS };
 
-    // Listed, a worker without handlers would make its lane look served.
-    const hasLanes = this.worker.lanes.length > 0;
     try {
-      if (hasLanes) await connection.call("register_worker", { ...this.worker, version: VERSION }, options);
-      this.#isListed = hasLanes;
+      for (const entry of this.worker.entries) {
+        await connection.call("register_worker", { ...entry, version: VERSION }, options);
+        this.#isListed = true;
+      }
     } catch (error) {
       if (isRefused(error, "unauthorized", "foreign")) throw error;
       // The polls report an outage.
@@ -110,10 +111,11 @@ export class Presence {
   async leave(): Promise<void> {
     this.#leaving.abort();
     if (!this.#isListed) return;
-    const { worker_instance_id, namespace } = this.worker;
-    const args = { worker_instance_id, namespace, reason: "stopped" };
     const signal = AbortSignal.timeout(1000);
-    // If this fails, the entry expires.
-    await Promise.allSettled([this.host.connection.call("mark_worker_dead", args, { signal })]);
+    const leaving = this.worker.entries.map(({ worker_instance_id, namespace }) =>
+      this.host.connection.call("mark_worker_dead", { worker_instance_id, namespace, reason: "stopped" }, { signal }),
+    );
+    // If this fails, the entries expire.
+    await Promise.allSettled(leaving);
   }
 }

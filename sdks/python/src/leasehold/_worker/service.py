@@ -192,8 +192,9 @@ class Service:
 
             with suppress(LeaseholdError, TimeoutError):  # The entry expires by itself.
                 async with asyncio.timeout(1):
-                    gone = {"worker_instance_id": self._instance, "reason": "stopped"}
-                    await self._transport.call("mark_worker_dead", gone)
+                    for offer in self._slots.values():
+                        gone = {"worker_instance_id": offer["worker_instance_id"], "reason": "stopped"}
+                        await self._transport.call("mark_worker_dead", gone)
             await self._transport.close()
             if retirement:
                 retirement.end(leaves_work=leaves_work)
@@ -252,7 +253,9 @@ class Service:
     def _offer(self, lanes: list[str], *, has_actors: bool) -> Json:
         """Returns the worker's identity, lanes and capabilities, as polls and its registration send them."""
         worker = self._worker
-        offer = {"worker_id": worker.name, "worker_instance_id": self._instance, "lanes": lanes}
+        # The server counts busy slots by instance, so a second set of slots needs its own id.
+        suffix = "-actors" if has_actors and worker._lanes_of(actors=False) is not None else ""
+        offer = {"worker_id": worker.name, "worker_instance_id": self._instance + suffix, "lanes": lanes}
         return present(**offer, capabilities=worker._offered(actors=has_actors) or None)
 
     async def _check_version(self) -> None:
@@ -471,14 +474,18 @@ class Service:
             last = now
 
     async def _stay_listed(self) -> None:
-        """Registers this worker in the server's list of workers every 10 s. The entry expires otherwise."""
+        """Registers each set of slots in the server's list of workers every 10 s. The entries expire otherwise."""
         worker = self._worker
-        kinds = sorted(worker._handlers) if len(worker._handlers) <= 256 else None
-        offer = self._offer(worker.lanes, has_actors=True)
-        entry = present(**offer, kinds=kinds, slots=worker._slots * len(self._slots), version=worker._version)
+        entries = []
+        for has_actors in (False, True):
+            if (lanes := worker._lanes_of(actors=has_actors)) is not None:
+                kinds = sorted(kind for kind, one in worker._handlers.items() if bool(one.actor) == has_actors)
+                facts = present(kinds=kinds if len(kinds) <= 256 else None, version=worker._version)
+                entries.append({**self._offer(lanes, has_actors=has_actors), **facts, "slots": worker._slots})
         while True:
             try:
-                await self._transport.call("register_worker", entry, repeat=True, overload_max=PATIENCE)
+                for entry in entries:
+                    await self._transport.call("register_worker", entry, repeat=True, overload_max=PATIENCE)
             except LeaseholdError as error:
                 self._log.debug(
                     "cannot register this worker in the server's worker list, but it still runs tasks: %s", error
