@@ -20,6 +20,7 @@ impl Flag {
         }
     }
 
+    #[inline]
     pub fn is_set(&self) -> bool {
         self.is_set.load(Ordering::SeqCst)
     }

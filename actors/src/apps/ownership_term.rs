@@ -61,6 +61,7 @@ pub struct Term {
 impl Deref for OwnershipTerm {
     type Target = Term;
 
+    #[inline]
     fn deref(&self) -> &Term {
         &self.0
     }
@@ -101,6 +102,7 @@ impl OwnershipTerm {
     }
 
     /// Returns true if the node has lost its lease since it last took the partition.
+    #[inline]
     fn has_lost_a_lease(&self) -> bool {
         self.lease.losses() != self.lease_losses.load(Ordering::Acquire)
     }

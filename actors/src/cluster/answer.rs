@@ -89,10 +89,23 @@ fn one<R: Request, F>(body: &[u8], answer: impl FnOnce(R) -> F) -> EngineResult<
 where
     F: Future<Output = EngineResult<R::Answer>> + Send + 'static,
 {
-    let answer = answer(wire::decode_request(body)?);
-    // The request has already run, so a response that cannot be encoded becomes an unknown outcome.
-    let unknown = |_| wire::encode(&EngineResult::<()>::Err(EngineError::OutcomeUnknown { op: R::ROUTE }));
-    Ok(Answer::One(answer.map(move |answer| wire::encode(&answer).or_else(unknown).map_err(text)).boxed()))
+    Ok(Answer::One(answer(wire::decode_request(body)?).map(encode_response::<R>).boxed()))
+}
+
+/// Encodes a single response. The request has already run, so one that cannot be encoded becomes an unknown outcome.
+fn encode_response<R: Request>(response: EngineResult<R::Answer>) -> Result<Bytes, String> {
+    wire::encode(&response).or_else(|_| encoded_error(EngineError::OutcomeUnknown { op: R::ROUTE })).map_err(text)
+}
+
+/// Serves a call of a live actor. All those calls share one task, so a large reply is copied on another thread.
+async fn answer_actor(member: Arc<Member>, request: ToActor) -> Result<Bytes, String> {
+    let response = live::answer(&member.engine, request).await;
+    if !matches!(&response, Ok(Some(reply)) if reply.len() > live::LARGE_BYTES) {
+        return encode_response::<ToActor>(response);
+    }
+    let encode = async move { encode_response::<ToActor>(response) };
+    let encoded = Box::pin(member.engine.env.tasks.background().begin_apart(encode.boxed())).await;
+    encoded.unwrap_or_else(|| Err("the other node is stopping".to_owned()))
 }
 
 /// Serves a request with a stream of responses, which ends at the first one that cannot be encoded.
@@ -122,7 +135,7 @@ fn text(error: EngineError) -> String {
 fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> EngineResult<Answer> {
     // The most frequent request comes first, and needs no router.
     if route == ToActor::ROUTE {
-        return one(body, |request: ToActor| async move { live::answer(&member.engine, request).await });
+        return Ok(Answer::One(answer_actor(member, wire::decode_request(body)?).boxed()));
     }
 
     let engine = &member.engine;

@@ -16,11 +16,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, Semaphore, oneshot};
 use tokio::task::JoinSet;
 use tracing::dispatcher::{self, DefaultGuard};
 use tracing::subscriber::NoSubscriber;
-use tracing::{Dispatch, Instrument};
+use tracing::{Dispatch, Instrument, Span};
 
 /// The seconds for which a runtime outlives its owner at most, so that the last calls still get their responses.
 const WIND_DOWN_SECONDS: u32 = 30;
@@ -43,6 +43,8 @@ struct Shared {
     /// The application's runtime, from which the background runtime was started.
     application: Handle,
     is_stopped: AtomicBool,
+    /// One permit for each core. It bounds the threads of [`Background::begin_apart`].
+    cores: Arc<Semaphore>,
 }
 
 /// A reference to a [`BackgroundRuntime`], or to none. Without a running one, all work stays on the caller's runtime.
@@ -80,6 +82,27 @@ impl Background {
         task.spawn_on(work.in_current_span(), runtime);
         match task.join_next().await? {
             Ok(output) => Some(output),
+            Err(error) => std::panic::resume_unwind(error.try_into_panic().ok()?),
+        }
+    }
+
+    /// Runs work up to its first wait on a thread that no task needs, and then in the caller's task. Use it for work that
+    /// begins with a long computation, such as encoding a large message.
+    ///
+    /// Returns `None` if the background runtime stops first. A panic reaches the caller.
+    pub async fn begin_apart<T: Send + 'static>(&self, mut work: Pin<Box<dyn Future<Output = T> + Send>>) -> Option<T> {
+        let (Some(runtime), Some((_, shared))) = (self.handle(), &self.0) else { return Some(work.await) };
+        let core = shared.cores.clone().acquire_owned().await;
+        let span = Span::current();
+        let begin = move || {
+            let (_core, _span) = (core, span.enter());
+            // The caller's task polls the work again in any case, which replaces this waker.
+            (work.as_mut().poll(&mut Context::from_waker(Waker::noop())), work)
+        };
+
+        match runtime.spawn_blocking(begin).await {
+            Ok((Poll::Ready(output), _)) => Some(output),
+            Ok((Poll::Pending, work)) => Some(work.await),
             Err(error) => std::panic::resume_unwind(error.try_into_panic().ok()?),
         }
     }
@@ -192,7 +215,8 @@ impl BackgroundRuntime {
     ///
     /// The operating system refuses a thread or a file descriptor.
     pub async fn start(name: &str, threads: usize) -> io::Result<Self> {
-        let shared = Arc::new(Shared { application: Handle::current(), is_stopped: AtomicBool::new(false) });
+        let cores = Arc::new(Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from)));
+        let shared = Arc::new(Shared { application: Handle::current(), is_stopped: AtomicBool::new(false), cores });
         // Each thread of the new runtime gets the application's subscriber, and a way to find its `Background`.
         let of_threads = shared.clone();
         let subscriber = dispatcher::get_default(Dispatch::clone);
@@ -269,6 +293,30 @@ impl Drop for BackgroundRuntime {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn work_that_begins_apart_blocks_neither_runtime_and_ends_in_its_caller() {
+        let runtime = BackgroundRuntime::start("helper", 1).await.unwrap();
+        let background = runtime.background();
+        let (report, has_begun) = oneshot::channel();
+        let (unblock, unblocked) = std::sync::mpsc::channel();
+        let (resume, resumed) = oneshot::channel();
+        let work = async move {
+            report.send(()).unwrap();
+            unblocked.recv_timeout(Duration::from_mins(1)).unwrap();
+            resumed.await.unwrap();
+            tokio::task::yield_now().await;
+            std::thread::current().id()
+        };
+        let others = async {
+            has_begun.await.unwrap();
+            background.run(async move { unblock.send(()).unwrap() }).await.unwrap();
+            resume.send(()).unwrap();
+        };
+
+        let (thread, ()) = tokio::join!(background.begin_apart(Box::pin(work)), others);
+        assert_eq!(thread, Some(std::thread::current().id()));
+    }
 
     /// With one poll for each `HELP_AFTER`, this work would take half an hour.
     #[test]

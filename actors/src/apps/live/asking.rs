@@ -14,14 +14,13 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use leasehold_contract::{EngineError, EngineResult};
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::task::coop::poll_proceed;
 
 /// An ask. Its first poll sends the message, and dropping it cancels a call that has not started.
 pub struct Asking {
-    route: Arc<Route>,
+    route: Route,
     /// The longest wait for the reply, from the first poll.
     pub timeout: Duration,
     /// False once the ask is known not to wait for anything that its caller has done earlier.
@@ -41,7 +40,7 @@ enum Wait {
 impl Asking {
     /// Prepares an ask, without sending it.
     #[inline]
-    pub const fn new(route: Arc<Route>, message: Message, timeout: Duration) -> Self {
+    pub const fn new(route: Route, message: Message, timeout: Duration) -> Self {
         Self { route, timeout, may_be_from_actor: true, message: Some(message), wait: Wait::None }
     }
 
@@ -131,7 +130,7 @@ impl std::fmt::Debug for Asking {
 
 /// Runs an ask that a live actor's code makes.
 async fn ask_from_actor(
-    route: Arc<Route>,
+    route: Route,
     caller: Caller,
     mut message: Message,
     mut timeout: Duration,

@@ -1,11 +1,14 @@
 //! Defines a message in a mailbox, and the ways in which it ends.
 //!
-//! An [ask](crate::apps::live) carries a channel for its reply, and a tell has none. Every accepted message holds a
-//! permit, so that its kind's messages are bounded and a shutdown can wait for them. The permit is settled once the
-//! message has been handled, forwarded to another node or returned to its sender. A message that is dropped before that
-//! counts as lost.
+//! An [ask](crate::apps::live) carries a channel for its reply, and a tell has none. Every accepted message is counted,
+//! so that its kind's messages are bounded and a shutdown can wait for them.
+//!
+//! While a message is [`Queued`], its mailbox is responsible for that count. When it leaves, the permit in its
+//! [`Receipt`] takes the count over. The permit is settled once the message has been handled, forwarded to another
+//! node or returned to its sender. A message that is dropped before that counts as lost.
 
-use super::errors::full;
+use super::chain::Chain;
+use super::kind::Kind;
 use super::mailbox::Mailbox;
 use super::payload::{Message, Payload};
 use leasehold_contract::{EngineError, EngineResult};
@@ -48,7 +51,70 @@ impl MessageSpan {
     }
 }
 
-/// A message in a mailbox.
+/// Counts a message toward `messages_max` until its mailbox has accepted it.
+pub(super) struct MessageCount<'a>(&'a Kind);
+
+impl<'a> MessageCount<'a> {
+    /// Returns `None` if the kind is at its limit.
+    #[inline]
+    pub fn take(kind: &'a Kind) -> Option<Self> {
+        let has_room = kind.counters.begin_message(kind.options.messages_max as u64);
+        // The message is counted even at the limit, and dropping the value undoes that.
+        has_room.then_some(Self(kind))
+    }
+}
+
+impl Drop for MessageCount<'_> {
+    fn drop(&mut self) {
+        self.0.counters.end_message();
+        self.0.activity.note_change();
+    }
+}
+
+/// The capacity that a sender has taken for one message.
+pub(super) struct Reserved<'a> {
+    pub count: MessageCount<'a>,
+    /// A permit of the mailbox's `room`, if the sender has waited for one.
+    pub room: Option<SemaphorePermit<'a>>,
+    /// A permit of its `later_room`, if the method may reply late.
+    pub later: Option<SemaphorePermit<'a>>,
+}
+
+/// A prepared message in a mailbox.
+///
+/// It has only what differs between two calls of a method, because it is copied several times. A reference to the
+/// mailbox would also make the senders and the actor contend for the reference count.
+pub(super) struct Queued {
+    pub argument: Payload,
+    /// The index of its method.
+    pub method: usize,
+    pub chain: Chain,
+    pub span: MessageSpan,
+    /// `None` for a tell.
+    pub reply_to: Option<ReplyChannel>,
+}
+
+impl Queued {
+    #[inline]
+    pub fn new(message: Message, span: MessageSpan, reply_to: Option<ReplyChannel>) -> Self {
+        Self { argument: message.argument, method: message.index, chain: message.chain, span, reply_to }
+    }
+
+    /// Returns true for an ask whose caller no longer waits.
+    #[inline]
+    pub fn is_abandoned(&self) -> bool {
+        self.reply_to.as_ref().is_some_and(oneshot::Sender::is_closed)
+    }
+
+    /// Restores the whole message, for one that leaves this mailbox without running.
+    pub fn into_envelope(self, mailbox: &Arc<Mailbox>) -> Envelope {
+        let Self { argument, method: index, chain, span, reply_to } = self;
+        let message = Message { method: mailbox.kind.methods[index].name.clone(), argument, index, chain };
+        Envelope { message, span, receipt: Receipt::of_queued(mailbox, index, reply_to) }
+    }
+}
+
+/// A message that has left its mailbox without running.
 pub(super) struct Envelope {
     pub message: Message,
     pub span: MessageSpan,
@@ -56,6 +122,14 @@ pub(super) struct Envelope {
 }
 
 impl Envelope {
+    /// Leaves the message's count to another mailbox of its kind.
+    pub fn requeue(self) -> Queued {
+        let Receipt { reply_to, mut permit, .. } = self.receipt;
+        permit.count = Count::None;
+        permit.settle();
+        Queued::new(self.message, self.span, reply_to)
+    }
+
     /// Sends an ask back to its caller, who looks for the next owner. A tell has no caller, so it is returned as
     /// `Some`.
     pub fn return_ask(self) -> Option<Self> {
@@ -77,6 +151,17 @@ pub(super) struct Receipt {
 }
 
 impl Receipt {
+    /// Takes over the capacity that was [`Reserved`] for a message, which has just left this mailbox.
+    #[inline]
+    pub fn of_queued(mailbox: &Arc<Mailbox>, method: usize, reply_to: Option<ReplyChannel>) -> Self {
+        let may_reply_late = mailbox.kind.methods[method].may_reply_late;
+        Self {
+            reply_to,
+            permit: MessagePermit { mailbox: mailbox.clone(), count: Count::Pending, is_owed: true },
+            later: may_reply_late.then(|| LaterSlot { mailbox: mailbox.clone(), tick: None }),
+        }
+    }
+
     /// Returns true for an ask whose caller no longer waits.
     #[inline]
     pub fn is_abandoned(&self) -> bool {
@@ -142,17 +227,6 @@ enum Count {
 }
 
 impl MessagePermit {
-    /// Takes a permit, unless the kind is at its limit.
-    #[inline]
-    pub fn take(mailbox: Arc<Mailbox>) -> EngineResult<Self> {
-        let max = mailbox.kind.options.messages_max;
-        let has_room = mailbox.kind.counters.begin_message(max as u64);
-
-        // Create the permit even at the limit, because dropping it undoes the count.
-        let permit = Self { mailbox, count: Count::Pending, is_owed: false };
-        if has_room { Ok(permit) } else { Err(full("actor_messages", max)) }
-    }
-
     /// Returns a permit whatever the limit, for a call that has another bound.
     pub fn unbounded(mailbox: Arc<Mailbox>) -> Self {
         mailbox.kind.counters.begin_unlimited_message();
@@ -172,7 +246,7 @@ impl MessagePermit {
         permit
     }
 
-    /// Records that the mailbox has accepted the message.
+    /// Records that the outbox has accepted the message.
     pub const fn accept(&mut self) {
         self.is_owed = true;
     }

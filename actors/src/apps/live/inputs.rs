@@ -163,8 +163,8 @@ impl Inputs {
         // an actor on this node then goes straight into its mailbox.
         if self.commits.as_ref().is_none_or(|commits| commits.is_clean())
             && (outbox.is_empty() || !outbox.owes(&Target::new(kind, key), u64::MAX))
-            && let Some(mailbox) = self.first_told.or_find_any(engine, kind, key)
-            && mailbox.admits_directly(engine, &mut message, engine.env.clock.coarse())
+            && let Some(mailbox) = self.first_told.or_find(engine, kind, key)
+            && mailbox.admits_directly(&mut message, engine.env.clock.coarse())
         {
             let Err(unsent) = post(&mailbox, message, None) else { return Ok(()) };
             message = unsent;

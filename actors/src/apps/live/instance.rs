@@ -10,17 +10,28 @@ use super::reply::Reply;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use leasehold_contract::EngineResult;
+use std::borrow::Cow;
 
 /// Writes the reply of one method as JSON.
 pub type ToJson = fn(Payload) -> EngineResult<Bytes>;
 
+/// The facts about a method that the engine needs before it calls that method.
+#[derive(Clone)]
+pub struct Signature {
+    /// The name by which messages call it.
+    pub name: Cow<'static, str>,
+    /// Turns an argument into the method's type, which for one from another node means decoding it.
+    pub convert: fn(&mut Payload) -> EngineResult<()>,
+    /// True if it returns a `Later`.
+    pub may_reply_late: bool,
+    /// True if it is a plain function that an asker may run itself.
+    pub is_pure: bool,
+}
+
 /// The code of one kind of actors.
 pub trait Definition: Send + Sync {
-    /// Converts a message to the form that [`Instance::call`] takes, or returns the reason why this code cannot run it.
-    fn prepare(&self, message: &mut Message) -> EngineResult<()>;
-
-    /// Returns true if any method is [pure](Instance::call_pure).
-    fn has_pure_methods(&self) -> bool;
+    /// Returns its methods. A method's position in this list is its *index*.
+    fn signatures(&self) -> Box<[Signature]>;
 
     /// Returns the call of an exposed method with a JSON argument, and the function that writes its reply.
     fn read_json(&self, method: &str, argument: &[u8]) -> EngineResult<(Message, ToJson)>;
@@ -31,11 +42,11 @@ pub trait Definition: Send + Sync {
 
 /// The state of one key, from its start hook to its stop hook.
 pub trait Instance: Send {
-    /// Runs a message that the definition has prepared.
-    fn call(&mut self, message: Message) -> BoxFuture<'_, Reply>;
+    /// Runs the method with this index, whose [`Signature`] has converted the argument.
+    fn call(&mut self, index: usize, argument: Payload) -> BoxFuture<'_, Reply>;
 
-    /// Like [`Self::call`], for a message whose `is_pure` is set: its method is a plain function.
-    fn call_pure(&mut self, message: Message) -> Result<Payload, HookError>;
+    /// Like [`Self::call`], for a pure method.
+    fn call_pure(&mut self, index: usize, argument: Payload) -> Result<Payload, HookError>;
 
     /// Runs the stop hook.
     fn stop(&mut self) -> BoxFuture<'_, Result<(), HookError>>;

@@ -5,11 +5,13 @@
 use super::ActorOptions;
 use super::activity::{Activity, Registration};
 use super::counters::Counters;
-use super::errors::full;
-use super::instance::Definition;
+use super::errors::{full, lacks_method, unreadable};
+use super::instance::{Definition, Signature};
 use super::mailbox::Mailbox;
+use super::payload::Message;
 use super::target::{MapKey, Target};
 use crate::apps::ownership_term::OwnershipTerm;
+use crate::engine::EngineHandle;
 use crate::shared::meters::table::Metric;
 use leasehold_contract::EngineResult;
 use std::sync::Arc;
@@ -20,6 +22,7 @@ pub(super) struct Kind {
     pub name: Arc<str>,
     pub options: ActorOptions,
     pub definition: Box<dyn Definition>,
+    pub methods: Box<[Signature]>,
     pub activity: Arc<Activity>,
     pub counters: Arc<Counters>,
     /// One permit for each further actor that may start.
@@ -39,12 +42,30 @@ impl Kind {
         Self {
             name: name.into(),
             options,
+            methods: definition.signatures(),
             definition,
             activity,
             counters: Arc::default(),
             actors: Arc::new(Semaphore::new(options.actors_max)),
             stop_turns: Arc::new(Semaphore::new(options.stop_hooks)),
         }
+    }
+
+    /// Finds the method of a message and converts its argument, or returns the reason why this node cannot run it.
+    #[inline]
+    pub fn prepare(&self, message: &mut Message) -> EngineResult<()> {
+        // Both names are usually the same constant.
+        let is_called =
+            |known: &Signature| std::ptr::eq(&*known.name, &*message.method) || known.name == message.method;
+        let index = self.methods.iter().position(is_called);
+        message.index = index.ok_or_else(|| lacks_method(&self.name, &message.method, "method"))?;
+        (self.method_of(message).convert)(&mut message.argument).map_err(|error| unreadable(&self.name, &error))
+    }
+
+    /// Returns the method of a prepared message.
+    #[inline]
+    pub fn method_of(&self, message: &Message) -> &Signature {
+        &self.methods[message.index]
     }
 
     /// Counts an event of this kind for the metrics.
@@ -57,6 +78,7 @@ impl Kind {
     /// A new mailbox comes with an [`Opened`], with which the caller must start its supervisor.
     pub fn mailbox(
         self: &Arc<Self>,
+        engine: &EngineHandle,
         key: &Arc<str>,
         term: OwnershipTerm,
     ) -> EngineResult<Option<(Arc<Mailbox>, Option<Opened>)>> {
@@ -74,7 +96,8 @@ impl Kind {
 
         let actor_permit =
             self.actors.clone().try_acquire_owned().map_err(|_| full("actors", self.options.actors_max))?;
-        let mailbox = Mailbox::new(self.clone(), Target { kind: self.name.clone(), key: key.clone() }, term);
+        let target = Target { kind: self.name.clone(), key: key.clone() };
+        let mailbox = Mailbox::new(engine.node.kinds.shared(engine), self.clone(), target, term);
         let Some(registration) = self.activity.register(&mailbox) else { return Ok(None) };
         entry.insert(mailbox.clone());
         Ok(Some((mailbox, Some(Opened { registration, actor_permit }))))

@@ -57,14 +57,14 @@ fn log_if_hung(mailbox: &Mailbox, now: Duration) {
     let method = mailbox.inspect(|status, _| {
         let Status::Running { method, seen_at, is_logged } = status else { return None };
         let is_hung = now >= *seen_at.get_or_insert(now) + HUNG_AFTER;
-        (is_hung && !std::mem::replace(is_logged, true)).then(|| method.clone())
+        (is_hung && !std::mem::replace(is_logged, true)).then_some(*method)
     });
     if let Some(method) = method {
         let (kind, key) = (&*mailbox.target.kind, &*mailbox.target.key);
         tracing::warn!(
             kind,
             key,
-            method = &*method,
+            method = method.text(&mailbox.kind),
             "a live actor's call has run for 30 seconds, and blocks its other messages; set timeouts on what it \
              awaits, or return `Later`"
         );
@@ -80,7 +80,7 @@ pub(crate) fn hung_actors(engine: &EngineHandle) -> Vec<HungActor> {
             Some(HungActor {
                 kind: mailbox.target.kind.to_string(),
                 key: mailbox.target.key.to_string(),
-                method: method.to_string(),
+                method: method.text(&mailbox.kind).to_owned(),
                 running_ms: now.saturating_sub(*since).as_millis() as u64,
             })
         })
@@ -133,7 +133,11 @@ pub fn inspect(engine: &EngineHandle, kind: &str, key: &str) -> Option<InstanceV
     let mailbox = engine.node.kinds.activity.find(kind, key)?;
     let age = mailbox.started_at().map(|started_at| engine.env.clock.monotonic().saturating_sub(started_at));
     mailbox.inspect(|status, queued| {
-        let running = if let Status::Running { method, .. } = status { Some(method.to_string()) } else { None };
+        let running = if let Status::Running { method, .. } = status {
+            Some(method.text(&mailbox.kind).to_owned())
+        } else {
+            None
+        };
         let is_active = age.is_some() || running.is_some() || queued > 0;
         is_active.then(|| InstanceView { age: age.unwrap_or_default(), queued: queued as u64, running })
     })

@@ -11,7 +11,7 @@ use super::delivery::Mode;
 use super::envelope::MessagePermit;
 use super::errors::{full, has_not_run};
 use super::mailbox::Mailbox;
-use super::payload::{Message, unpack};
+use super::payload::{LARGE_BYTES, Message, unpack};
 use super::scope::{self, Code};
 use super::target::Target;
 use crate::cluster::protocol::MethodCall;
@@ -150,8 +150,7 @@ impl Outbox {
             && let Some(letter) = next()
         {
             // A large message goes alone, so that it cannot make the request too large for the others.
-            let encoded = letter.span.in_scope(|| letter.message.encode());
-            let Some(call) = encoded.ok().filter(|call| call.argument.len() <= FOLLOWER_BYTES) else {
+            let Ok(call) = letter.span.in_scope(|| letter.message.encode_within(LARGE_BYTES)) else {
                 self.put_back(to, vec![letter]);
                 break;
             };

@@ -5,7 +5,7 @@
 use super::chain::Chain;
 use crate::cluster::protocol::MethodCall;
 use bytes::Bytes;
-use leasehold_contract::EngineResult;
+use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::wire;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -18,6 +18,9 @@ pub type Payload = Box<dyn Content>;
 
 /// A published value, which the subscribers of one node share.
 pub type Item = Arc<Published<dyn Content + Sync>>;
+
+/// A larger argument or reply is encoded on a thread of its own, so that it delays no other actor.
+pub(crate) const LARGE_BYTES: usize = 64 << 10;
 
 /// The memory that a queued item takes beside its value.
 const ITEM_OVERHEAD: usize = 64;
@@ -45,13 +48,18 @@ impl Published<dyn Content + Sync> {
 
 /// A value that can travel to another node.
 pub trait Content: Any + Send {
+    /// Returns its encoded form. Fails early if that would exceed `bytes_max`.
+    fn encode_within(&self, bytes_max: usize) -> EngineResult<Bytes>;
+
     /// Returns its encoded form.
-    fn encode(&self) -> EngineResult<Bytes>;
+    fn encode(&self) -> EngineResult<Bytes> {
+        self.encode_within(usize::MAX)
+    }
 }
 
 impl<T: Serialize + Send + 'static> Content for T {
-    fn encode(&self) -> EngineResult<Bytes> {
-        wire::encode_value(self)
+    fn encode_within(&self, bytes_max: usize) -> EngineResult<Bytes> {
+        wire::encode_value_within(self, bytes_max)
     }
 }
 
@@ -59,25 +67,20 @@ impl<T: Serialize + Send + 'static> Content for T {
 pub(super) struct Encoded(pub Bytes);
 
 impl Content for Encoded {
-    fn encode(&self) -> EngineResult<Bytes> {
-        Ok(self.0.clone())
+    fn encode_within(&self, bytes_max: usize) -> EngineResult<Bytes> {
+        let fits = self.0.len() <= bytes_max;
+        fits.then(|| self.0.clone()).ok_or_else(|| EngineError::invalid_input(format!("it exceeds {bytes_max} bytes")))
     }
 }
 
 /// A call of a live actor's method.
 pub struct Message {
     /// The method's name.
-    pub method: Cow<'static, str>,
+    pub(super) method: Cow<'static, str>,
     /// The argument.
-    pub argument: Payload,
-    /// The method's position on this node, which `Definition::prepare` fills in.
-    pub index: usize,
-    /// True if the method returns a `Later`, which `Definition::prepare` fills in too.
-    pub may_reply_late: bool,
-    /// True if the method is a plain function that an asker may run itself. `Definition::prepare` fills this in too.
-    pub is_pure: bool,
-    /// True if it has come from another node, so that its reply must be encoded.
-    pub(super) is_remote: bool,
+    pub(super) argument: Payload,
+    /// The method's index on this node, which `Kind::prepare` fills in.
+    pub(super) index: usize,
     pub(super) chain: Chain,
 }
 
@@ -85,28 +88,25 @@ impl Message {
     /// Returns the call of a method.
     #[inline]
     pub fn call(method: Cow<'static, str>, argument: Payload) -> Self {
-        Self {
-            method,
-            argument,
-            index: 0,
-            may_reply_late: false,
-            is_pure: false,
-            is_remote: false,
-            chain: Chain::default(),
-        }
+        Self { method, argument, index: 0, chain: Chain::default() }
     }
 
     /// Returns the call that another node has sent. Its argument stays encoded until the method's type is known.
     pub(super) fn received(call: MethodCall) -> Self {
         let message = Self::call(call.method.into(), Box::new(Encoded(call.argument)));
-        Self { chain: Chain::received(call.chain), is_remote: true, ..message }
+        Self { chain: Chain::received(call.chain), ..message }
     }
 
     /// Encodes the call for another node, with the trace of the current span.
     pub(super) fn encode(&self) -> EngineResult<MethodCall> {
+        self.encode_within(usize::MAX)
+    }
+
+    /// Like [`Self::encode`], but fails early if the argument would exceed `bytes_max`.
+    pub(super) fn encode_within(&self, bytes_max: usize) -> EngineResult<MethodCall> {
         Ok(MethodCall {
             method: self.method.to_string(),
-            argument: self.argument.encode()?,
+            argument: self.argument.encode_within(bytes_max)?,
             chain: self.chain.encode(),
             trace: leasehold_fleet::current_trace(),
         })

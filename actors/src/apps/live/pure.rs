@@ -32,7 +32,8 @@ pub(super) enum Tried {
 pub(super) fn call(mailbox: &Arc<Mailbox>, clock: &dyn Clock, message: Message, began: Duration) -> Tried {
     let Some((mut loan, status)) = mailbox.lend(&message) else { return Tried::Unsent(message) };
 
-    let run = || mailbox.target.message_span(Mode::Ask).in_scope(|| loan.instance.call_pure(message));
+    let run =
+        || mailbox.target.message_span(Mode::Ask).in_scope(|| loan.instance.call_pure(message.index, message.argument));
     let result = match catch_unwind(AssertUnwindSafe(run)) {
         Ok(result) => result,
         Err(panic) => {

@@ -1,36 +1,23 @@
 //! Defines what a method returns, and the text that its asker gets for an error.
 
 use super::HookError;
-use super::payload::{Encoded, Payload};
+use super::payload::Payload;
 use futures::future::BoxFuture;
-use futures::{FutureExt, TryFutureExt};
 
 /// The result of a method.
 pub enum Reply {
     /// The method has its result.
     Now(Result<Payload, HookError>),
     /// A task of its own produces the result, while the actor continues.
-    Later {
-        /// The work of that task.
-        result: BoxFuture<'static, Result<Payload, HookError>>,
-        /// True if the task ends when its asker leaves.
-        is_cancellable: bool,
-    },
+    Later(Box<LateReply>),
 }
 
-impl Reply {
-    /// Encodes the result for another node. The actor does this, so that a large reply delays no other actor's.
-    ///
-    /// A value without an encoding stays as it is, and fails when it is sent.
-    pub(super) fn encoded(self) -> Self {
-        let encode = |value: Payload| value.encode().map_or(value, |bytes| Box::new(Encoded(bytes)));
-        match self {
-            Self::Now(result) => Self::Now(result.map(encode)),
-            Self::Later { result, is_cancellable } => {
-                Self::Later { result: result.map_ok(encode).boxed(), is_cancellable }
-            }
-        }
-    }
+/// A result that is still to be computed.
+pub struct LateReply {
+    /// The computation.
+    pub result: BoxFuture<'static, Result<Payload, HookError>>,
+    /// True if it ends when its asker leaves.
+    pub is_cancellable: bool,
 }
 
 /// Returns the message of an error, followed by those of its sources that it does not already end with.

@@ -8,7 +8,7 @@ use super::envelope::{Delivery, MessageSpan, Receipt};
 use super::errors::METHOD_FAILED;
 use super::mailbox::Mailbox;
 use super::payload::Payload;
-use super::reply::{Reply, describe};
+use super::reply::{LateReply, Reply, describe};
 use super::scope::{self, Code};
 use crate::engine::EngineHandle;
 use crate::shared::meters::table::Metric;
@@ -18,7 +18,6 @@ use futures::future::{BoxFuture, OptionFuture};
 use leasehold_contract::EngineError;
 use leasehold_core::error::{BackendErrorKind, BugKind};
 use leasehold_fleet::panic_message;
-use std::borrow::Cow;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -27,7 +26,8 @@ use tracing::{Instrument, Span};
 
 /// The outcome of a method that has returned.
 pub(super) struct Response {
-    method: Cow<'static, str>,
+    /// The method's index.
+    method: usize,
     reply: Reply,
     span: MessageSpan,
     receipt: Receipt,
@@ -38,14 +38,8 @@ pub(super) struct Response {
 
 impl Response {
     #[inline]
-    pub fn new(
-        mailbox: &Mailbox,
-        method: Cow<'static, str>,
-        reply: Reply,
-        span: MessageSpan,
-        receipt: Receipt,
-    ) -> Self {
-        let last_tell = if matches!(reply, Reply::Later { .. }) { mailbox.outbox.accepted() } else { 0 };
+    pub fn new(mailbox: &Mailbox, method: usize, reply: Reply, span: MessageSpan, receipt: Receipt) -> Self {
+        let last_tell = if matches!(reply, Reply::Later(_)) { mailbox.outbox.accepted() } else { 0 };
         Self { method, reply, span, receipt, last_tell }
     }
 
@@ -53,8 +47,9 @@ impl Response {
     pub fn send(self, engine: &Arc<EngineHandle>, mailbox: &Arc<Mailbox>) {
         let Self { method, reply, span, receipt, last_tell } = self;
         match reply {
-            Reply::Now(result) => respond(mailbox, &method, result, Some(receipt)),
-            Reply::Later { result, is_cancellable } => {
+            Reply::Now(result) => respond(mailbox, method, result, receipt),
+            Reply::Later(late) => {
+                let LateReply { result, is_cancellable } = *late;
                 let result =
                     scope::enter(mailbox.clone(), Code::Later(last_tell), result).instrument(span.to_span()).boxed();
                 reply_later(engine, mailbox, method, result, is_cancellable, receipt);
@@ -71,23 +66,19 @@ pub(super) fn guarded<T>(span: Span, work: impl Future<Output = T>) -> impl Futu
 
 /// Passes a method's result to its asker. Without an asker, an error is logged.
 #[inline]
-pub(super) fn respond(mailbox: &Mailbox, method: &str, result: Result<Payload, HookError>, receipt: Option<Receipt>) {
+pub(super) fn respond(mailbox: &Mailbox, method: usize, result: Result<Payload, HookError>, receipt: Receipt) {
     let outcome = result.map(|reply| Delivery::Done(Some(reply))).map_err(|error| {
-        if receipt.as_ref().is_none_or(|receipt| receipt.reply_to.is_none() || receipt.is_abandoned()) {
-            let (kind, key) = (&*mailbox.target.kind, &*mailbox.target.key);
-            tracing::error!(
-                kind,
-                key,
-                method,
-                error = describe(&error),
-                "a live actor's method failed, and nobody awaits it"
-            );
+        if receipt.reply_to.is_none() || receipt.is_abandoned() {
+            log_unawaited(mailbox, &mailbox.kind.methods[method].name, &error);
         }
         method_failed(&error)
     });
-    if let Some(receipt) = receipt {
-        receipt.respond(outcome);
-    }
+    receipt.respond(outcome);
+}
+
+pub(super) fn log_unawaited(mailbox: &Mailbox, method: &str, error: &HookError) {
+    let (kind, key) = (&*mailbox.target.kind, &*mailbox.target.key);
+    tracing::error!(kind, key, method, error = describe(error), "a live actor's method failed, and nobody awaits it");
 }
 
 /// Returns the form in which an asker gets a method's error.
@@ -99,7 +90,7 @@ pub(super) fn method_failed(error: &HookError) -> EngineError {
 fn reply_later(
     engine: &Arc<EngineHandle>,
     mailbox: &Arc<Mailbox>,
-    method: Cow<'static, str>,
+    method: usize,
     result: BoxFuture<'static, Result<Payload, HookError>>,
     is_cancellable: bool,
     mut receipt: Receipt,
@@ -129,7 +120,7 @@ fn reply_later(
         match result {
             Ok(result) => {
                 mailbox.kind.count(Metric::LiveCalls, if result.is_ok() { "ok" } else { "error" });
-                respond(&mailbox, &method, result, Some(receipt));
+                respond(&mailbox, method, result, receipt);
             }
             Err(panic) => {
                 mailbox.kind.count(Metric::LiveCalls, "panic");

@@ -11,14 +11,14 @@
 
 use super::StopReason;
 use super::commits::{Effect, Readiness};
-use super::envelope::{Envelope, MessagePermit, MessageSpan, Receipt};
+use super::envelope::{MessagePermit, MessageSpan, Queued, Receipt};
 use super::errors::for_caller;
 use super::inputs::Inputs;
 use super::instance::Instance;
-use super::mailbox::{Mailbox, Popped, Status};
-use super::payload::Message;
+use super::mailbox::{CallName, Mailbox, Popped, Status};
+use super::payload::{Message, Payload};
 use super::reply::Reply;
-use super::response::{Response, respond};
+use super::response::{Response, log_unawaited, respond};
 use super::sources::Input;
 use crate::engine::EngineHandle;
 use crate::shared::meters::table::Metric;
@@ -52,9 +52,13 @@ pub(super) enum Served {
     Panicked(String, Option<Receipt>),
 }
 
-/// The next thing for an instance to do. The boxes make it cheap to return.
+/// The next thing for an instance to do. It is small, because copying a message out of each function costs
+/// more than a simple method.
 enum Work {
-    Call(Box<Envelope>),
+    /// The message in [`Running::taken`].
+    Message,
+    /// The call of a timer or a stream.
+    Input(Box<(Message, Receipt)>),
     End(Box<Served>),
 }
 
@@ -78,6 +82,8 @@ struct Turn {
 pub(super) struct Running {
     /// `None` while it is offered to askers (`pure.rs`).
     instance: Option<Box<dyn Instance>>,
+    /// The next message, for the moment between its mailbox and its call.
+    taken: Option<Queued>,
     /// True if the instance is offered to askers whenever it is idle.
     is_lent: bool,
     /// The end of the last activity, or `None` while one is in progress.
@@ -97,8 +103,9 @@ impl Running {
     pub fn new(mut instance: Box<dyn Instance>, mailbox: &Mailbox, now: Duration) -> Self {
         instance.inputs().begin(now);
         Self {
-            is_lent: mailbox.kind.definition.has_pure_methods() && !instance.inputs().has_state(),
+            is_lent: mailbox.kind.methods.iter().any(|method| method.is_pure) && !instance.inputs().has_state(),
             instance: Some(instance),
+            taken: None,
             active_at: None,
             is_inputs_turn: false,
             turn: None,
@@ -133,22 +140,29 @@ impl Running {
                 }
                 self.poll_work(context, clock, mailbox, now)
             });
-            let envelope = match next.await {
-                Work::Call(envelope) => envelope,
+            let (method, argument, span, receipt) = match next.await {
+                Work::Message => {
+                    let Queued { method, argument, span, reply_to, .. } = self.taken.take().expect("`pop` has set it");
+                    (method, argument, span, Receipt::of_queued(mailbox, method, reply_to))
+                }
+                Work::Input(input) => {
+                    let (message, receipt) = *input;
+                    (message.index, message.argument, MessageSpan::new(mailbox.target.span(None)), receipt)
+                }
                 Work::End(served) => return *served,
             };
 
-            let method = envelope.message.method.clone();
-            let is_encoded = envelope.message.is_remote && envelope.receipt.reply_to.is_some();
-            let call = run(self.instance(), mailbox, envelope.message, &envelope.span, is_encoded);
+            let call = run(self.instance(), mailbox, method, argument, &span);
             // A test clock jumps ahead while methods run, so it must not enforce the timeout.
             let call = match mailbox.kind.options.method_timeout.filter(|_| !clock.skips()) {
                 None => Either::Left(call),
-                Some(timeout) => Either::Right(Box::pin(within(engine, &method, timeout, call))),
+                Some(timeout) => {
+                    Either::Right(Box::pin(within(engine, &mailbox.kind.methods[method].name, timeout, call)))
+                }
             };
             let reply = match call.await {
                 Ok(reply) => reply,
-                Err(panic) => return panicked(mailbox, panic, envelope.receipt),
+                Err(panic) => return panicked(mailbox, panic, receipt),
             };
 
             let began = std::mem::replace(&mut now, clock.coarse());
@@ -156,14 +170,8 @@ impl Running {
             self.has_worked = true;
             let inputs = self.instance().inputs();
             match end_call(inputs, mailbox, reply, now.saturating_sub(began)) {
-                Reply::Now(result) if !inputs.has_state() => respond(mailbox, &method, result, Some(envelope.receipt)),
-                reply => inputs.emit(Effect::Response(Response::new(
-                    mailbox,
-                    method,
-                    reply,
-                    envelope.span,
-                    envelope.receipt,
-                ))),
+                Reply::Now(result) if !inputs.has_state() => respond(mailbox, method, result, receipt),
+                reply => inputs.emit(Effect::Response(Response::new(mailbox, method, reply, span, receipt))),
             }
             if inputs.wants_stop {
                 return Served::Stop(StopReason::Requested);
@@ -233,11 +241,11 @@ impl Running {
         }
 
         // Take the next message. If there is none, `is_kept` says whether something prevents an idle stop.
-        let (is_blocked, is_kept) = match mailbox.pop(may_start) {
-            Popped::Envelope(envelope) => {
+        let (is_blocked, is_kept) = match mailbox.pop(may_start, &mut self.taken) {
+            Popped::Message => {
                 self.active_at = None;
                 self.is_inputs_turn = true;
-                return Poll::Ready(Work::Call(envelope));
+                return Poll::Ready(Work::Message);
             }
             Popped::Empty { is_closed, .. } if is_closed || phases.stopping.is_set() => {
                 let reason = if is_closed { StopReason::Moved } else { StopReason::Shutdown };
@@ -327,18 +335,18 @@ impl Running {
             self.active_at = None;
         }
 
-        if let Err(error) = mailbox.kind.definition.prepare(&mut message) {
-            respond(mailbox, &message.method, Err(for_caller(error).into()), None);
+        if let Err(error) = mailbox.kind.prepare(&mut message) {
+            log_unawaited(mailbox, &message.method, &for_caller(error).into());
             // The other inputs have not been polled yet.
             context.waker().wake_by_ref();
             return None;
         }
 
-        mailbox.begin_call(message.method.clone());
+        mailbox.begin_call(CallName::Method(message.index));
         // A shutdown waits for a late reply through its permit.
         let take_permit = if later.is_some() { MessagePermit::unbounded } else { MessagePermit::uncounted };
         let receipt = Receipt { reply_to: None, permit: take_permit(mailbox.clone()), later };
-        Some(Work::Call(Box::new(Envelope { message, span: MessageSpan::new(mailbox.target.span(None)), receipt })))
+        Some(Work::Input(Box::new((message, receipt))))
     }
 
     /// Wakes the task at the latest at `wake_at`.
@@ -383,19 +391,19 @@ fn end_call(inputs: &Inputs, mailbox: &Mailbox, mut reply: Reply, duration: Dura
     reply
 }
 
-/// Runs a method in its span, and returns the text of a panic. With `is_encoded`, it also encodes the reply.
+/// Runs a method in its span, and returns the text of a panic.
 #[inline]
 fn run<'a>(
     instance: &'a mut dyn Instance,
     mailbox: &'a Mailbox,
-    message: Message,
+    method: usize,
+    argument: Payload,
     span: &'a MessageSpan,
-    is_encoded: bool,
 ) -> impl Future<Output = Result<Reply, String>> + 'a {
-    let mut call = span.in_scope(|| catch_unwind(AssertUnwindSafe(move || { instance }.call(message))));
+    let mut call = span.in_scope(|| catch_unwind(AssertUnwindSafe(move || { instance }.call(method, argument))));
     poll_fn(move |context| {
         let call = call.as_mut().map_err(|panic| panic_message(&**panic))?;
-        let poll = || call.poll_unpin(context).map(|reply| if is_encoded { reply.encoded() } else { reply });
+        let poll = || call.poll_unpin(context);
         let polled = span.in_scope(|| catch_unwind(AssertUnwindSafe(poll))).map_err(|panic| panic_message(&*panic))?;
         if polled.is_pending() {
             mailbox.return_room();

@@ -173,7 +173,7 @@ impl Sources {
 
 /// Returns true if a call's method may reply late. An unknown method is reported when the call should run.
 fn needs_slot(mailbox: &Mailbox, message: &mut Message) -> bool {
-    mailbox.kind.definition.prepare(message).is_ok() && message.may_reply_late
+    mailbox.kind.prepare(message).is_ok() && mailbox.kind.method_of(message).may_reply_late
 }
 
 /// Waits until a stream's call may run.

@@ -26,6 +26,7 @@ pub(crate) use stored::serde_as_stored;
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::io;
 
 use self::reader::{Forms, Reader, Skips};
 use crate::error::{BackendErrorKind, EngineError};
@@ -45,7 +46,7 @@ const INITIAL_BYTES: usize = 128;
 ///
 /// `invalid_input` for a record over the size limit, or a resume condition over 1,024 levels deep.
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, EngineError> {
-    encode_erased(&value, Forms::Compact)
+    encode_erased(&value, Forms::Compact, usize::MAX)
 }
 
 /// Encodes an argument, a reply or a published item of a live actor.
@@ -57,18 +58,46 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, EngineError> {
 ///
 /// `invalid_input` if the value fails to serialize.
 pub fn encode_value<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, EngineError> {
-    encode_erased(&value, Forms::HumanReadable)
+    encode_value_within(value, usize::MAX)
+}
+
+/// Like [`encode_value`], but stops and fails as soon as the encoding would exceed `bytes_max`.
+pub fn encode_value_within<T: Serialize + ?Sized>(value: &T, bytes_max: usize) -> Result<Bytes, EngineError> {
+    encode_erased(&value, Forms::HumanReadable, bytes_max)
+}
+
+/// A buffer that refuses to grow beyond `bytes_max`.
+struct Bounded {
+    bytes: Vec<u8>,
+    bytes_max: usize,
+}
+
+impl io::Write for Bounded {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_all(bytes).map(|()| bytes.len())
+    }
+
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        if self.bytes.len() + bytes.len() > self.bytes_max {
+            return Err(io::ErrorKind::WriteZero.into());
+        }
+        self.bytes.write_all(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// Is not generic, so that the encoder is not compiled again for each type.
-fn encode_erased(value: &dyn erased_serde::Serialize, forms: Forms) -> Result<Bytes, EngineError> {
-    let mut bytes = Vec::with_capacity(INITIAL_BYTES);
-    let mut encoder = rmp_serde::Serializer::new(&mut bytes).with_struct_map();
+fn encode_erased(value: &dyn erased_serde::Serialize, forms: Forms, bytes_max: usize) -> Result<Bytes, EngineError> {
+    let mut buffer = Bounded { bytes: Vec::with_capacity(INITIAL_BYTES), bytes_max };
+    let mut encoder = rmp_serde::Serializer::new(&mut buffer).with_struct_map();
     let written = match forms {
         Forms::Compact => value.serialize(&mut encoder),
         Forms::HumanReadable => value.serialize(&mut encoder.with_human_readable()),
     };
-    written.map(|()| Bytes::from(bytes)).map_err(|error| {
+    written.map(|()| Bytes::from(buffer.bytes)).map_err(|error| {
         EngineError::invalid_input(fault("a value that fails to serialize cannot be sent to another node", &error))
     })
 }

@@ -14,19 +14,18 @@ use std::convert::Infallible;
 use std::io;
 use std::panic::AssertUnwindSafe;
 use tokio::io::AsyncRead;
-use tokio::task::JoinSet;
 use tokio::task::coop::unconstrained;
 
 /// Serves a connection until it fails. Dropping the future cancels all its calls.
 pub(crate) async fn serve(stream: Box<dyn Duplex>, caller: NodeId, handler: &Handler) -> io::Result<Infallible> {
-    let handler = handler.clone();
+    let (handler, background) = (handler.clone(), Background::current());
     let serve = async move {
         let (reader, writer) = tokio::io::split(stream);
         let outgoing = Outgoing::default();
         tokio::select! {
             biased;
             ended = outgoing.write_to(writer) => ended,
-            ended = answer_calls(reader, &outgoing, caller, &handler) => ended,
+            ended = answer_calls(reader, &outgoing, caller, &handler, &background) => ended,
         }
     };
     Background::current().run_near_application(serve).await
@@ -37,6 +36,7 @@ async fn answer_calls(
     outgoing: &Outgoing,
     caller: NodeId,
     handler: &Handler,
+    background: &Background,
 ) -> io::Result<Infallible> {
     let mut reader = Reader::new(stream);
     let mut answers = FuturesUnordered::new();
@@ -65,10 +65,13 @@ async fn answer_calls(
         }
 
         let (answer, abort) = abortable(async move {
-            // Decoding a large call takes long, so it gets a task of its own.
+            // Decoding a large call takes long, and would hold up the stream.
             let is_large = message.body.len() > PIECE_BYTES;
             let content = if is_large {
-                answer_apart(handler.clone(), caller, message).await
+                let handler = handler.clone();
+                let answer = async move { answer(&handler, caller, message).await };
+                let content = background.begin_apart(answer.boxed()).boxed().await;
+                content.unwrap_or_else(|| (Kind::Fault, "the other node is stopping".into()))
             } else {
                 answer(handler, caller, message).await
             };
@@ -78,13 +81,6 @@ async fn answer_calls(
         // Only the reader uses the task's Tokio budget. Without any left, each answer would be polled in vain.
         answers.push(unconstrained(answer));
     }
-}
-
-/// Like [`answer`], in a new task. Dropping the future cancels that task.
-async fn answer_apart(handler: Handler, caller: NodeId, call: Received) -> Content {
-    let mut task = JoinSet::new();
-    task.spawn(async move { answer(&handler, caller, call).await });
-    task.join_next().await.and_then(Result::ok).unwrap_or_else(|| (Kind::Fault, "the other node is stopping".into()))
 }
 
 /// Runs the handler for one call. A panic fails only that call.

@@ -199,12 +199,6 @@ impl<A> Address<A> {
         Self { name, key, actor: PhantomData }
     }
 
-    /// Returns the name and the key.
-    #[cfg(feature = "engine")]
-    pub(crate) fn into_parts(self) -> (Cow<'static, str>, String) {
-        (self.name, self.key)
-    }
-
     /// Returns the name of the actor.
     pub fn name(&self) -> &str {
         &self.name

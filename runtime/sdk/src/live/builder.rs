@@ -6,10 +6,9 @@ use crate::worker::DataMap;
 use futures::future::{BoxFuture, FutureExt, ready};
 use leasehold_actors::EngineHandle;
 use leasehold_actors::apps::live::{
-    self, ActorOptions, Definition, HookError, Inputs, Instance, Message, Payload, Reply, ToJson,
+    self, ActorOptions, Definition, HookError, Inputs, Instance, Message, Payload, Reply, Signature, ToJson,
 };
 use leasehold_contract::{EngineError, EngineResult};
-use std::borrow::Cow;
 use std::fmt::{self, Debug, Formatter};
 use std::sync::Arc;
 
@@ -27,11 +26,8 @@ type FromJson = fn(&[u8]) -> Result<Payload, String>;
 
 /// One method of the actor.
 struct Registered<A> {
-    name: Cow<'static, str>,
-    /// Turns an argument into the method's type, which for one from another node means decoding it.
-    convert: fn(&mut Payload) -> EngineResult<()>,
+    signature: Signature,
     function: Function<A>,
-    may_reply_late: bool,
     /// Only for an exposed method.
     json: Option<(FromJson, ToJson)>,
 }
@@ -40,6 +36,25 @@ struct Registered<A> {
 ///
 /// Register the same actors on every node, right after you open it. During a deploy, a call to an actor or a method
 /// that the key's owner lacks or cannot read is retried until its timeout, provided that the caller's node has registered it.
+///
+/// ```
+/// # use leasehold_sdk::{Client, HookError, Method, live::*};
+/// # #[derive(Default)] struct Room { lines: Vec<String> }
+/// # impl LiveActor for Room {
+/// #     const NAME: &str = "room";
+/// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+/// # }
+/// # const SAY: Method<Room, String, usize> = Method::new("say");
+/// # async fn example(builder: LiveActorBuilder<Room>) -> anyhow::Result<()> {
+/// async fn say(me: &mut Live<Room>, text: String) -> anyhow::Result<usize> {
+///     me.lines.push(text);
+///     Ok(me.lines.len())
+/// }
+///
+/// builder.method(SAY, say).always_running(["lobby"]).start()?;
+/// # Ok(())
+/// # }
+/// ```
 #[must_use = "the actor is registered only by `start`"]
 pub struct LiveActorBuilder<A> {
     pub(super) engine: EngineHandle,
@@ -117,8 +132,9 @@ impl<A: LiveActor> LiveActorBuilder<A> {
 
     fn add<I: LiveValue, O>(mut self, method: Method<A, I, O>, function: Function<A>, may_reply_late: bool) -> Self {
         self.check(method.name(), method.has_durable_options());
-        let convert = live::convert::<I>;
-        self.methods.push(Registered { name: method.into_name(), convert, function, may_reply_late, json: None });
+        let is_pure = matches!(function, Function::Pure(_));
+        let signature = Signature { name: method.into_name(), convert: live::convert::<I>, may_reply_late, is_pure };
+        self.methods.push(Registered { signature, function, json: None });
         self
     }
 
@@ -126,6 +142,21 @@ impl<A: LiveActor> LiveActorBuilder<A> {
     /// remote [`Client`](crate::Client), and with `leasehold actor`.
     ///
     /// Every API key that may message durable actors can call it, unless the key is confined to a namespace.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Client, HookError, Method, live::*};
+    /// # #[derive(Default)] struct Room { lines: Vec<String> }
+    /// # impl LiveActor for Room {
+    /// #     const NAME: &str = "room";
+    /// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+    /// # }
+    /// # const SAY: Method<Room, String, usize> = Method::new("say");
+    /// # async fn say(me: &mut Live<Room>, _: String) -> anyhow::Result<usize> { Ok(me.lines.len()) }
+    /// # async fn example(builder: LiveActorBuilder<Room>) -> anyhow::Result<()> {
+    /// builder.exposed_method(SAY, say).start()?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn exposed_method<I: LiveValue, O: LiveValue>(
         self,
         method: Method<A, I, O>,
@@ -146,7 +177,7 @@ impl<A: LiveActor> LiveActorBuilder<A> {
     fn check(&mut self, name: &str, has_durable_options: bool) {
         let mistake = if has_durable_options {
             "has `options`, `task_options` or `holds_key`, which only durable actors support"
-        } else if self.methods.iter().any(|method| method.name == name) {
+        } else if self.methods.iter().any(|method| method.signature.name == name) {
             "is registered twice; give each `Method` its own name"
         } else {
             return;
@@ -202,26 +233,12 @@ struct Code<A> {
 }
 
 impl<A: LiveActor> Definition for Code<A> {
-    /// Finds the method of a call and decodes its argument, before the call reaches the instance.
-    fn prepare(&self, message: &mut Message) -> EngineResult<()> {
-        let position = self.methods.iter().position(|known| known.name == message.method);
-        message.index = position.ok_or_else(|| live::lacks_method(A::NAME, &message.method, "method"))?;
-        let known = &self.methods[message.index];
-        message.may_reply_late = known.may_reply_late;
-        message.is_pure = matches!(known.function, Function::Pure(_));
-        // A name from another node is allocated. The registered one is usually a constant, which is free to clone.
-        if matches!(message.method, Cow::Owned(_)) {
-            message.method.clone_from(&known.name);
-        }
-        (known.convert)(&mut message.argument).map_err(|error| live::unreadable(A::NAME, &error))
-    }
-
-    fn has_pure_methods(&self) -> bool {
-        self.methods.iter().any(|known| matches!(known.function, Function::Pure(_)))
+    fn signatures(&self) -> Box<[Signature]> {
+        self.methods.iter().map(|known| known.signature.clone()).collect()
     }
 
     fn read_json(&self, method: &str, argument: &[u8]) -> EngineResult<(Message, ToJson)> {
-        let exposed = self.methods.iter().find(|known| known.name == method).and_then(|known| known.json);
+        let exposed = self.methods.iter().find(|known| known.signature.name == method).and_then(|known| known.json);
         let (from_json, to_json) = exposed.ok_or_else(|| live::lacks_method(A::NAME, method, "exposed_method"))?;
         let argument = from_json(argument).map_err(|error| live::unreadable(A::NAME, &error))?;
         Ok((Message::call(method.to_owned().into(), argument), to_json))
@@ -244,18 +261,18 @@ struct Running<A> {
 }
 
 impl<A: LiveActor> Instance for Running<A> {
-    fn call(&mut self, message: Message) -> BoxFuture<'_, Reply> {
-        match &self.methods[message.index].function {
-            Function::Async(function) => function(&mut self.me, message.argument),
-            Function::Pure(function) => ready(Reply::Now(function(&mut self.me, message.argument))).boxed(),
+    fn call(&mut self, index: usize, argument: Payload) -> BoxFuture<'_, Reply> {
+        match &self.methods[index].function {
+            Function::Async(function) => function(&mut self.me, argument),
+            Function::Pure(function) => ready(Reply::Now(function(&mut self.me, argument))).boxed(),
         }
     }
 
-    fn call_pure(&mut self, message: Message) -> Result<Payload, HookError> {
-        let Function::Pure(function) = &self.methods[message.index].function else {
-            unreachable!("`prepare` marks only the messages of pure methods");
+    fn call_pure(&mut self, index: usize, argument: Payload) -> Result<Payload, HookError> {
+        let Function::Pure(function) = &self.methods[index].function else {
+            unreachable!("only the signature of a pure method says that it is pure");
         };
-        function(&mut self.me, message.argument)
+        function(&mut self.me, argument)
     }
 
     fn stop(&mut self) -> BoxFuture<'_, Result<(), HookError>> {

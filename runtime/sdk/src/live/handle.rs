@@ -19,12 +19,26 @@ impl Client {
     /// Returns the handle of a [`LiveActor`], without sending anything.
     ///
     /// A client of a server can call only [exposed methods](super::LiveActorBuilder::exposed_method), and cannot subscribe.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Client, HookError, Method, live::*};
+    /// # #[derive(Default)] struct Room { lines: Vec<String> }
+    /// # impl LiveActor for Room {
+    /// #     const NAME: &str = "room";
+    /// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+    /// # }
+    /// # const SAY: Method<Room, String, usize> = Method::new("say");
+    /// # async fn example(client: Client) -> anyhow::Result<()> {
+    /// let room = client.live(Room::at("lobby"));
+    /// room.ask(SAY, "hello".into()).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn live<A: LiveActor>(&self, address: Address<A>) -> LiveHandle<A> {
         LiveHandle(match self.local() {
-            Some(engine) => {
-                let (kind, key) = address.into_parts();
-                Reach::Node(Arc::new(Route::new(engine.clone(), kind, key)))
-            }
+            // An address that was deserialised or built with `Address::named` can have any name.
+            _ if address.name() != A::NAME => Reach::WrongKind(Arc::new(address)),
+            Some(engine) => Reach::Node(Route::new(engine, A::NAME, address.key())),
             None => Reach::Server(Arc::new((self.clone(), address))),
         })
     }
@@ -68,22 +82,39 @@ pub struct LiveHandle<A>(Reach<A>);
 
 /// The way to an actor.
 enum Reach<A> {
-    Node(Arc<Route>),
+    Node(Route),
     /// A client of a server, with the actor's address.
     Server(Arc<(Client, Address<A>)>),
+    /// The address is that of another kind, so every call fails.
+    WrongKind(Arc<Address<A>>),
 }
 
 impl<A: LiveActor> LiveHandle<A> {
     /// Calls a method and waits for its result, by default for 30 seconds. See [`LiveAsk::timeout`].
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Client, HookError, Method, live::*};
+    /// # #[derive(Default)] struct Room { lines: Vec<String> }
+    /// # impl LiveActor for Room {
+    /// #     const NAME: &str = "room";
+    /// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+    /// # }
+    /// # const SAY: Method<Room, String, usize> = Method::new("say");
+    /// # async fn example(room: LiveHandle<Room>) -> anyhow::Result<()> {
+    /// let lines = room.ask(SAY, "hello".into()).timeout(std::time::Duration::from_secs(2)).await?;
+    /// println!("the room has {lines} lines");
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn ask<I: LiveValue, O: LiveValue>(&self, method: Method<A, I, O>, argument: I) -> LiveAsk<O> {
-        let call = match self.reach() {
-            Ok(Reach::Node(route)) => {
+        let call = match &self.0 {
+            Reach::Node(route) => {
                 Call::Node(Asking::new(route.clone(), Self::message(route, method, argument), ASK_TIMEOUT))
             }
-            Ok(Reach::Server(server)) => {
+            Reach::Server(server) => {
                 Call::Server(Some(Box::new(remote::Call::new(&server.0, &server.1, method, &argument))), ASK_TIMEOUT)
             }
-            Err(error) => Call::Boxed(ready(Err(error)).boxed()),
+            Reach::WrongKind(address) => Call::Boxed(ready(Err(LiveError::wrong_kind(address, A::NAME))).boxed()),
         };
         LiveAsk(call)
     }
@@ -92,13 +123,28 @@ impl<A: LiveActor> LiveHandle<A> {
     ///
     /// The actor's node logs the method's error. In a live actor, prefer [`Live::tell`](super::Live::tell), which does
     /// not wait.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Client, HookError, Method, live::*};
+    /// # #[derive(Default)] struct Room { lines: Vec<String> }
+    /// # impl LiveActor for Room {
+    /// #     const NAME: &str = "room";
+    /// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+    /// # }
+    /// # const SAY: Method<Room, String, usize> = Method::new("say");
+    /// # async fn example(room: LiveHandle<Room>) -> anyhow::Result<()> {
+    /// room.tell(SAY, "hello".into()).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn tell<I: LiveValue, O>(&self, method: Method<A, I, O>, argument: I) -> Result<(), LiveError> {
-        match self.reach()? {
+        match &self.0 {
             Reach::Node(route) => route.tell(Self::message(route, method, argument)).await.map_err(LiveError::of),
             Reach::Server(server) => {
                 let call = remote::Call::new(&server.0, &server.1, method, &argument);
                 Box::pin(call.send(None)).await.map(drop)
             }
+            Reach::WrongKind(address) => Err(LiveError::wrong_kind(address, A::NAME)),
         }
     }
 
@@ -106,12 +152,36 @@ impl<A: LiveActor> LiveHandle<A> {
     /// no start hook, so it does not report a failed start.
     ///
     /// The actor does not become idle while it has a subscriber. A subscriber that reads slowly delays nobody.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{Client, HookError, Method, live::*};
+    /// # #[derive(Default)] struct Room { lines: Vec<String> }
+    /// # impl LiveActor for Room {
+    /// #     const NAME: &str = "room";
+    /// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self::default()) }
+    /// # }
+    /// # const SAY: Method<Room, String, usize> = Method::new("say");
+    /// # async fn example(room: LiveHandle<Room>) -> anyhow::Result<()> {
+    /// const LINES: Topic<Room, String> = Topic::new("lines");
+    ///
+    /// let mut lines = room.subscribe(LINES).await?;
+    /// while let Some(line) = lines.next().await {
+    ///     println!("{line:?}");
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn subscribe<T: LiveValue + Clone>(&self, topic: Topic<A, T>) -> Result<Subscriber<T>, LiveError> {
-        let Reach::Node(route) = self.reach()? else {
-            let detail = format!("a subscription to {} needs an embedded node; use `node.client()`", self.address());
-            return Err(LiveError::NotRun(EngineError::invalid_input(detail)));
-        };
-        route.subscribe(topic.name().into()).await.map(Subscriber::new).map_err(LiveError::of)
+        match &self.0 {
+            Reach::Node(route) => {
+                route.subscribe(topic.name().into()).await.map(Subscriber::new).map_err(LiveError::of)
+            }
+            Reach::Server(server) => {
+                let detail = format!("a subscription to {} needs an embedded node; use `node.client()`", server.1);
+                Err(LiveError::NotRun(EngineError::invalid_input(detail)))
+            }
+            Reach::WrongKind(address) => Err(LiveError::wrong_kind(address, A::NAME)),
+        }
     }
 
     /// Returns the actor's address, which you can put into a message or a task.
@@ -119,6 +189,7 @@ impl<A: LiveActor> LiveHandle<A> {
         match &self.0 {
             Reach::Node(route) => Address::named(route.kind(), route.key()),
             Reach::Server(server) => server.1.clone(),
+            Reach::WrongKind(address) => Address::clone(address),
         }
     }
 
@@ -128,17 +199,6 @@ impl<A: LiveActor> LiveHandle<A> {
         check_encoding(route.engine(), A::NAME, &argument, wire::decode_message);
         Message::call(method.into_name(), Box::new(argument))
     }
-
-    /// Returns the way to the actor, unless the address is that of another kind. One that was deserialised or built with
-    /// `Address::named` can have any name.
-    #[inline]
-    fn reach(&self) -> Result<&Reach<A>, LiveError> {
-        let kind = match &self.0 {
-            Reach::Node(route) => route.kind(),
-            Reach::Server(server) => server.1.name(),
-        };
-        if kind == A::NAME { Ok(&self.0) } else { Err(LiveError::wrong_kind(&self.address(), A::NAME)) }
-    }
 }
 
 impl<A> Clone for LiveHandle<A> {
@@ -146,6 +206,7 @@ impl<A> Clone for LiveHandle<A> {
         Self(match &self.0 {
             Reach::Node(route) => Reach::Node(route.clone()),
             Reach::Server(server) => Reach::Server(server.clone()),
+            Reach::WrongKind(address) => Reach::WrongKind(address.clone()),
         })
     }
 }
@@ -155,6 +216,7 @@ impl<A> Debug for LiveHandle<A> {
         match &self.0 {
             Reach::Node(route) => f.debug_tuple("LiveHandle").field(route).finish(),
             Reach::Server(server) => f.debug_tuple("LiveHandle").field(&server.1).finish(),
+            Reach::WrongKind(address) => f.debug_tuple("LiveHandle").field(address).finish(),
         }
     }
 }

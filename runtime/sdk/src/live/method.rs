@@ -3,7 +3,7 @@
 
 use super::{Live, LiveValue};
 use futures::future::{BoxFuture, FutureExt, TryFutureExt};
-use leasehold_actors::apps::live::{HookError, Payload, Reply};
+use leasehold_actors::apps::live::{HookError, LateReply, Payload, Reply};
 use std::fmt::{self, Debug, Formatter};
 
 /// A result that a live actor's method produces after it has returned, so that the actor can run other methods meanwhile.
@@ -89,7 +89,8 @@ impl<O: LiveValue> IntoReply<O> for Later<O> {
         match self.0 {
             Pending::Ready(result) => Reply::Now(Ok(Box::new(result))),
             Pending::Future { result, is_cancellable } => {
-                Reply::Later { result: result.map_ok(|result| Box::new(result) as Payload).boxed(), is_cancellable }
+                let result = result.map_ok(|result| Box::new(result) as Payload).boxed();
+                Reply::Later(Box::new(LateReply { result, is_cancellable }))
             }
         }
     }

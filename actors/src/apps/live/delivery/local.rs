@@ -9,12 +9,12 @@
 use super::json::deliver_json;
 use super::{ASK, Mode, Target, supervisor};
 use crate::apps::live::direct::post;
-use crate::apps::live::envelope::{Delivery, Envelope, LaterSlot, MessagePermit, Receipt, ReplyChannel};
+use crate::apps::live::envelope::{Delivery, MessageCount, ReplyChannel, Reserved};
 use crate::apps::live::errors::{full, not_registered, not_run};
 use crate::apps::live::handover::{self, Until};
 use crate::apps::live::kind::Opened;
 use crate::apps::live::mailbox::Mailbox;
-use crate::apps::live::payload::{Message, Payload};
+use crate::apps::live::payload::{LARGE_BYTES, Message, Payload};
 use crate::apps::live::{check_name, scope};
 use crate::apps::ownership_term::OwnershipTerm;
 use crate::cluster::protocol::{MethodCall, ToActor};
@@ -43,13 +43,11 @@ impl Target {
         // A forwarded message must always wait for its own set of earlier owners.
         let mut direct = engine.node.kinds.activity.find(&self.kind, &self.key).filter(|mailbox| {
             mode.forwarded_from().is_none()
-                && message
-                    .as_mut()
-                    .is_some_and(|message| mailbox.admits_directly(engine, message, engine.env.clock.coarse()))
+                && message.as_mut().is_some_and(|message| mailbox.admits_directly(message, engine.env.clock.coarse()))
         });
         loop {
             let open = match direct.take() {
-                Some(mailbox) => Open { engine, mailbox, opened: None },
+                Some(mailbox) => Open::running(&mailbox),
                 None => Box::pin(self.open_here(engine, mode, message.as_mut())).await?,
             };
             match open.post(message, mode).await? {
@@ -78,12 +76,12 @@ impl Target {
     }
 
     /// Finds or opens the key's mailbox on this node, and converts `message` to the actor's types.
-    pub(super) async fn open_here<'a>(
+    pub(super) async fn open_here(
         &self,
-        engine: &'a EngineHandle,
+        engine: &EngineHandle,
         mode: Mode,
         mut message: Option<&mut Message>,
-    ) -> EngineResult<Open<'a>> {
+    ) -> EngineResult<Open> {
         let partition = self.partition(engine);
         loop {
             // If the partition has moved meanwhile, the next call of `term` fails, unless it has come back.
@@ -96,16 +94,16 @@ impl Target {
     }
 
     /// Like [`Self::open_here`], within one ownership term. Returns `None` if that has ended.
-    async fn open_in<'a>(
+    async fn open_in(
         &self,
-        engine: &'a EngineHandle,
+        engine: &EngineHandle,
         term: OwnershipTerm,
         mode: Mode,
         message: Option<&mut Message>,
-    ) -> EngineResult<Option<Open<'a>>> {
+    ) -> EngineResult<Option<Open>> {
         let kind = engine.node.kinds.get(&self.kind);
         if let Some(kind) = &kind {
-            message.map_or(Ok(()), |message| kind.definition.prepare(message))?;
+            message.map_or(Ok(()), |message| kind.prepare(message))?;
             if mode.forwarded_from().is_some() {
                 // Keep the partition from moving on while the previous owner is still forwarding.
                 term.departure.note_forwarding(engine.env.clock.monotonic());
@@ -122,12 +120,12 @@ impl Target {
         }
 
         let kind = kind.ok_or_else(|| not_registered(&self.kind))?;
-        let Some((mailbox, opened)) = kind.mailbox(&self.key, term)? else { return Ok(None) };
+        let Some((mailbox, opened)) = kind.mailbox(engine, &self.key, term)? else { return Ok(None) };
         // This caller has waited for all earlier owners, so later senders may use the fast path.
         if mode.forwarded_from().is_none() {
             mailbox.is_direct.store(true, Ordering::Release);
         }
-        Ok(Some(Open { engine, mailbox, opened }))
+        Ok(Some(Open { mailbox, opened }))
     }
 
     /// Returns true if a shutdown rejects the message. Until the grace period ends, a shutdown still admits the
@@ -163,21 +161,25 @@ impl Target {
 /// A mailbox on this node. If it is new, its supervisor starts at the latest when this is dropped.
 ///
 /// A supervisor ends at once if nobody wants its actor, so the caller first queues its message or subscribes.
-pub(super) struct Open<'a> {
-    engine: &'a EngineHandle,
+pub(in crate::apps::live) struct Open {
     pub mailbox: Arc<Mailbox>,
     opened: Option<Opened>,
 }
 
-impl Open<'_> {
+impl Open {
+    /// Wraps a mailbox whose supervisor has been started.
+    pub fn running(mailbox: &Arc<Mailbox>) -> Self {
+        Self { mailbox: mailbox.clone(), opened: None }
+    }
+
     fn start(&mut self) {
         if let Some(opened) = self.opened.take() {
-            supervisor::start(self.engine, self.mailbox.clone(), opened);
+            supervisor::start(self.mailbox.clone(), opened);
         }
     }
 
     /// Queues a message, and waits for the reply to an ask. Leaves the message in `unsent` if it is refused.
-    async fn post(mut self, unsent: &mut Option<Message>, mode: Mode) -> EngineResult<Delivery> {
+    pub async fn post(mut self, unsent: &mut Option<Message>, mode: Mode) -> EngineResult<Delivery> {
         let take = |unsent: &mut Option<Message>| unsent.take().ok_or(EngineError::OutcomeUnknown { op: mode.op() });
         let mailbox = &self.mailbox.clone();
         let options = &mailbox.kind.options;
@@ -191,9 +193,8 @@ impl Open<'_> {
 
         // Reserve capacity: for the reply if the method computes it after returning, and then for the message.
         let mut later = None;
-        if unsent.as_ref().is_some_and(|message| message.may_reply_late) {
-            let permit = self.acquire(&mailbox.later_room, full("actor_laters", options.laters)).await?;
-            later = permit.map(|permit| LaterSlot::new(mailbox, permit));
+        if unsent.as_ref().is_some_and(|message| mailbox.kind.method_of(message).may_reply_late) {
+            later = self.acquire(&mailbox.later_room, full("actor_laters", options.laters)).await?;
         }
         let mut room = None;
         if let Some(_waiting) = mailbox.begin_wait_for_room() {
@@ -202,9 +203,9 @@ impl Open<'_> {
 
         // Queue the message. Dropping `self` then starts the supervisor of a new mailbox.
         let (reply_to, reply) = (mode == Mode::Ask).then(oneshot::channel).unzip();
-        let receipt = Receipt { reply_to, permit: MessagePermit::take(mailbox.clone())?, later };
+        let reserved = Reserved { count: count_message(mailbox)?, room, later };
         let span = mailbox.target.message_span(mode);
-        let pushed = mailbox.push(room, Envelope { message: take(unsent)?, span, receipt });
+        let pushed = mailbox.push(reserved, take(unsent)?, span, reply_to);
         drop(self);
         match (pushed, reply) {
             (Err(message), _) => Ok(Delivery::Returned(Box::new(message))),
@@ -227,9 +228,9 @@ impl Open<'_> {
 
         // Fail at once if the whole kind is at its message limit. Do not keep that permit during the wait, or the
         // senders to one flooded actor could use up the permits of all actors of its kind.
-        drop(MessagePermit::take(self.mailbox.clone())?);
+        drop(count_message(&self.mailbox)?);
         self.start();
-        let env = &self.engine.env;
+        let env = &self.mailbox.engine.env;
         tokio::select! {
             biased;
             permit = room.acquire() => Ok(permit.ok()),
@@ -238,7 +239,11 @@ impl Open<'_> {
     }
 }
 
-impl Drop for Open<'_> {
+fn count_message(mailbox: &Mailbox) -> EngineResult<MessageCount<'_>> {
+    MessageCount::take(&mailbox.kind).ok_or_else(|| full("actor_messages", mailbox.kind.options.messages_max))
+}
+
+impl Drop for Open {
     fn drop(&mut self) {
         self.start();
     }
@@ -257,9 +262,19 @@ pub(crate) async fn answer(engine: &EngineHandle, request: ToActor) -> EngineRes
     let reply = target.deliver_here(engine, &mut message, mode).instrument(span).await?;
 
     if request.followers.is_empty() {
-        return target.encoded_reply(reply.map(|reply| reply.encode()));
+        let Some(reply) = reply else { return Ok(None) };
+        return target.encoded_reply(Some(encode_reply(engine, reply).await));
     }
     wire::encode_value(&post_followers(engine, &target, request.followers)).map(Some)
+}
+
+/// Encodes a reply. This runs in the task of the link, which a large one must not hold up.
+async fn encode_reply(engine: &EngineHandle, reply: Payload) -> EngineResult<Bytes> {
+    if let Ok(small) = reply.encode_within(LARGE_BYTES) {
+        return Ok(small);
+    }
+    let large = engine.env.tasks.background().begin_apart(async move { reply.encode() }.boxed());
+    Box::pin(large).await.unwrap_or(Err(EngineError::OutcomeUnknown { op: ASK }))
 }
 
 /// Queues a peer's tells in their order, up to the first that needs a wait or an error. Returns the number queued.
@@ -268,8 +283,7 @@ fn post_followers(engine: &EngineHandle, target: &Target, followers: Vec<MethodC
     let is_queued = |call: MethodCall| {
         let _span = leasehold_fleet::remote_call_span(call.trace.as_ref()).entered();
         let mut message = Message::received(call);
-        mailbox.admits_directly(engine, &mut message, engine.env.clock.coarse())
-            && post(&mailbox, message, None).is_ok()
+        mailbox.admits_directly(&mut message, engine.env.clock.coarse()) && post(&mailbox, message, None).is_ok()
     };
     followers.into_iter().map(is_queued).take_while(|is_queued| *is_queued).count()
 }

@@ -24,6 +24,7 @@ mod upstream;
 pub(crate) use hold::stream_hold;
 pub use hold::{Hold, hold};
 pub use json::call_json;
+pub(super) use local::Open;
 pub(crate) use local::answer;
 pub(crate) use successor::check_message;
 pub(super) use upstream::Upstream;
@@ -32,7 +33,7 @@ pub(crate) use upstream::stream_topic;
 use super::check_name;
 use super::envelope::{Envelope, MessageSpan};
 use super::errors::{LACKS_CODE, UNREADABLE, for_caller, has_not_run};
-use super::payload::{Encoded, Message, Payload};
+use super::payload::{Encoded, LARGE_BYTES, Message, Payload};
 use super::scope;
 use super::target::Target;
 use crate::apps::ownership_term::{LOOK_EVERY, OwnershipTerm};
@@ -192,7 +193,7 @@ impl Target {
         let once = |peer: Option<Arc<Peer>>| async move {
             let mut message = unsent.lock().take();
             let answer = match peer {
-                Some(peer) => Box::pin(self.deliver_at(&peer, &mut message, followers, mode)).await,
+                Some(peer) => Box::pin(self.deliver_at(engine, peer, &mut message, followers, mode)).await,
                 None => self.deliver_here(engine, &mut message, mode).await,
             };
             **unsent.lock() = message;
@@ -269,7 +270,7 @@ impl Target {
         // Says whether this node could decode the message. It is `None` if this node lacks the actor's kind.
         let could_run_here = || {
             let (kind, message) = engine.node.kinds.get(&self.kind).zip(message)?;
-            Some(kind.definition.prepare(message).is_ok())
+            Some(kind.prepare(message).is_ok())
         };
 
         match error {
@@ -304,17 +305,43 @@ impl Target {
     /// Sends a message to the peer that owns the key.
     async fn deliver_at(
         &self,
-        peer: &Peer,
+        engine: &EngineHandle,
+        peer: Arc<Peer>,
         message: &mut Option<Message>,
         followers: &[MethodCall],
         mode: Mode,
     ) -> EngineResult<Option<Payload>> {
-        let op = mode.op();
-        let call = message.as_ref().ok_or(EngineError::OutcomeUnknown { op })?.encode()?;
-        let request = ToActor { followers: followers.to_vec(), ..self.request(call, mode) };
+        let unknown = || EngineError::OutcomeUnknown { op: mode.op() };
+        let small = message.as_ref().ok_or_else(unknown)?.encode_within(LARGE_BYTES);
+        if let Ok(call) = small {
+            return self.call_at(&peer, call, followers.to_vec(), mode).await;
+        }
+
+        // The argument is large, or has no encoding at all.
+        let (target, large, followers) = (self.clone(), message.take().ok_or_else(unknown)?, followers.to_vec());
+        let deliver = async move {
+            let answer = match large.encode() {
+                Ok(call) => target.call_at(&peer, call, followers, mode).await,
+                Err(error) => Err(error),
+            };
+            (large, answer)
+        };
+        let (large, answer) = engine.env.tasks.background().begin_apart(deliver.boxed()).await.ok_or_else(unknown)?;
+        *message = Some(large);
+        answer
+    }
+
+    async fn call_at(
+        &self,
+        peer: &Peer,
+        call: MethodCall,
+        followers: Vec<MethodCall>,
+        mode: Mode,
+    ) -> EngineResult<Option<Payload>> {
+        let request = ToActor { followers, ..self.request(call, mode) };
         let reply = match mode {
-            Mode::Forward(_) => peer.call_once(op, &request).await?,
-            _ => peer.ask_once(op, &request).await?,
+            Mode::Forward(_) => peer.call_once(mode.op(), &request).await?,
+            _ => peer.ask_once(mode.op(), &request).await?,
         };
         Ok(reply.map(|reply| Box::new(Encoded(reply)) as Payload))
     }

@@ -102,5 +102,5 @@ pub(super) fn is_alone(engine: &EngineHandle, term: &OwnershipTerm) -> bool {
 pub(crate) async fn check_message(engine: EngineHandle, request: CheckMessage) -> EngineResult<bool> {
     engine.term(request.partition).await?.departure.note_forwarding(engine.env.clock.monotonic());
     let kind = engine.node.kinds.get(&request.kind);
-    Ok(kind.is_some_and(|kind| kind.definition.prepare(&mut Message::received(request.call)).is_ok()))
+    Ok(kind.is_some_and(|kind| kind.prepare(&mut Message::received(request.call)).is_ok()))
 }

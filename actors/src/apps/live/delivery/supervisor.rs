@@ -50,17 +50,13 @@ struct Supervisor {
 }
 
 /// Starts the supervisor of a new mailbox.
-pub(super) fn start(engine: &EngineHandle, mailbox: Arc<Mailbox>, opened: Opened) {
+pub(super) fn start(mailbox: Arc<Mailbox>, opened: Opened) {
+    let engine = mailbox.engine.clone();
     let Opened { registration, actor_permit } = opened;
-    waking::follow_term(engine, &mailbox.term);
+    waking::follow_term(&engine, &mailbox.term);
     let running = engine.env.tree.enter(Role::LiveActor, 1);
-    let supervisor = Supervisor {
-        engine: engine.node.kinds.shared(engine),
-        mailbox,
-        registration,
-        is_extended: false,
-        _running: running,
-    };
+    let supervisor =
+        Supervisor { engine: engine.clone(), mailbox, registration, is_extended: false, _running: running };
     engine.env.tasks.spawn_application(supervisor.run(actor_permit));
 }
 

@@ -1,15 +1,16 @@
-//! Holds envelopes in their order, in a form that suits both a lone message and a burst.
+//! Holds queued messages in their order, in a form that suits both a lone message and a burst.
 //!
-//! A lone envelope gets a box. That memory is usually still in the sender's cache, which a buffer of a quiet mailbox is
-//! not. Further envelopes share one buffer, because a thousand boxes would be slow to allocate and to free.
+//! A lone message is stored in the mailbox itself, so it needs no allocation. Only a burst has a buffer.
 
-use crate::apps::live::envelope::Envelope;
+use crate::apps::live::envelope::Queued;
 use std::collections::VecDeque;
+use std::mem;
 
 #[derive(Default)]
+#[repr(C)]
 pub(super) struct Envelopes {
-    first: Option<Box<Envelope>>,
-    rest: VecDeque<Envelope>,
+    rest: VecDeque<Queued>,
+    first: Option<Queued>,
 }
 
 impl Envelopes {
@@ -24,32 +25,32 @@ impl Envelopes {
     }
 
     #[inline]
-    pub fn front(&self) -> Option<&Envelope> {
-        self.first.as_deref().or_else(|| self.rest.front())
+    pub fn front(&self) -> Option<&Queued> {
+        self.first.as_ref().or_else(|| self.rest.front())
     }
 
     #[inline]
-    pub fn push_back(&mut self, envelope: Envelope) {
+    pub fn push_back(&mut self, queued: Queued) {
         if self.is_empty() {
-            self.first = Some(Box::new(envelope));
+            self.first = Some(queued);
         } else {
-            self.rest.push_back(envelope);
+            self.rest.push_back(queued);
         }
     }
 
     #[inline]
-    pub fn pop_front(&mut self) -> Option<Box<Envelope>> {
-        self.first.take().or_else(|| self.rest.pop_front().map(Box::new))
+    pub fn pop_front(&mut self) -> Option<Queued> {
+        if self.first.is_some() { self.first.take() } else { self.rest.pop_front() }
     }
 
-    pub fn take_all(&mut self) -> impl Iterator<Item = Envelope> + use<> {
-        let Self { first, rest } = std::mem::take(self);
-        first.map(|first| *first).into_iter().chain(rest)
+    pub fn take_all(&mut self) -> impl Iterator<Item = Queued> + use<> {
+        let Self { first, rest } = mem::take(self);
+        first.into_iter().chain(rest)
     }
 }
 
-impl From<Vec<Envelope>> for Envelopes {
-    fn from(envelopes: Vec<Envelope>) -> Self {
-        Self { first: None, rest: envelopes.into() }
+impl FromIterator<Queued> for Envelopes {
+    fn from_iter<I: IntoIterator<Item = Queued>>(messages: I) -> Self {
+        Self { first: None, rest: messages.into_iter().collect() }
     }
 }

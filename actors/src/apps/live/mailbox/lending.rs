@@ -8,7 +8,7 @@
 //!   └──────────────────────────────── Returned ◀─────────────────┘
 //! ```
 
-use super::{Mailbox, Status};
+use super::{CallName, Mailbox, Status};
 use crate::apps::live::envelope::Receipt;
 use crate::apps::live::instance::Instance;
 use crate::apps::live::payload::Message;
@@ -63,7 +63,7 @@ impl Mailbox {
         let is_first = || self.incoming.lock().envelopes.is_empty() && !self.is_closed();
         match mem::replace(&mut queue.lending, Lending::Borrowed { is_wanted: false }) {
             Lending::Offered(loan) if is_first() && !self.is_held() => {
-                Some((loan, mem::replace(&mut queue.status, Status::running(message.method.clone()))))
+                Some((loan, mem::replace(&mut queue.status, Status::running(CallName::Method(message.index)))))
             }
             unchanged => {
                 queue.lending = unchanged;

@@ -31,16 +31,19 @@ use crate::engine::EngineHandle;
 use envelopes::Envelopes;
 use lending::Lending;
 use parking_lot::{Mutex, MutexGuard};
-use std::borrow::Cow;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::Waker;
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
 
-/// The fields that every message touches come first, so that they share few cache lines.
+/// The fields that every message touches come first, so that they share few cache lines. Their order keeps what the
+/// task writes (the reference count and `queue`) away from what the senders write (`incoming`).
 #[repr(C)]
 pub(super) struct Mailbox {
+    /// Whoever needs both this lock and that of `incoming` takes this one first.
+    queue: Mutex<Queue>,
+    pub engine: Arc<EngineHandle>,
     pub kind: Arc<Kind>,
     /// The period of this node's ownership of the partition to which the mailbox belongs.
     pub term: OwnershipTerm,
@@ -52,12 +55,10 @@ pub(super) struct Mailbox {
     is_closed: AtomicBool,
     /// The number of [`Holder`]s. It changes only under the lock of the queue.
     holders: AtomicU32,
-    incoming: Mutex<Incoming>,
-    /// Whoever needs both locks takes this one first.
-    queue: Mutex<Queue>,
-
-    pub outbox: Outbox,
     pub target: Target,
+    pub outbox: Outbox,
+    incoming: Mutex<Incoming>,
+
     /// The steps of the handover, for which the key's next owner waits.
     pub progress: Progress,
     /// With `Incoming::spare_room`, one permit for each message that still fits. Senders wait for permits in order.
@@ -84,16 +85,17 @@ pub(super) struct Progress {
     pub stopped: Flag,
 }
 
-/// The part of a mailbox that its senders lock.
+/// The part of a mailbox that its senders lock. What they write in a burst comes first, next to the lock.
 #[derive(Default)]
+#[repr(C)]
 struct Incoming {
-    envelopes: Envelopes,
-    /// The permits that are kept here while no sender waits. Passing them through `room` would cost a further lock.
-    spare_room: usize,
+    /// The permits that no waiting sender needs. Passing them through `room` would cost a further lock.
+    spare_room: u32,
     /// The senders that wait for a permit of `room`.
     waiting_senders: u32,
     /// True if the key's task has found no message, so that the next sender must wake it.
     is_awaited: bool,
+    envelopes: Envelopes,
 }
 
 /// The part of a mailbox that its task locks for each call. Others rarely do.
@@ -103,7 +105,7 @@ struct Queue {
     /// The envelopes that come before the incoming ones.
     batch: Envelopes,
     /// The permits of `room` that belong to envelopes which have left the batch.
-    unreturned_room: usize,
+    unreturned_room: u32,
     /// The number of [`Keeper`]s: subscriptions and late replies, which prevent an idle stop.
     keepers: u32,
     /// True if a keeper has been dropped since `pop` last found the queue empty.
@@ -121,14 +123,14 @@ struct Queue {
 }
 
 /// The current activity of the actor.
-#[derive(Clone, Default)]
+#[derive(Clone, Copy, Default)]
 pub(super) enum Status {
     /// It is between two calls.
     #[default]
     Between,
     /// It is running a method or a hook.
     Running {
-        method: Cow<'static, str>,
+        method: CallName,
         /// The time at which the task that looks for hung calls first saw this call.
         seen_at: Option<Duration>,
         /// True once the call has been reported as hung.
@@ -142,15 +144,32 @@ pub(super) enum Status {
     Held,
 }
 
+/// A method or a hook.
+#[derive(Clone, Copy)]
+pub(super) enum CallName {
+    /// It holds the method's index.
+    Method(usize),
+    Hook(&'static str),
+}
+
+impl CallName {
+    pub fn text(self, kind: &Kind) -> &str {
+        match self {
+            Self::Method(index) => &kind.methods[index].name,
+            Self::Hook(name) => name,
+        }
+    }
+}
+
 impl Status {
-    pub const fn running(method: Cow<'static, str>) -> Self {
+    pub const fn running(method: CallName) -> Self {
         Self::Running { method, seen_at: None, is_logged: false }
     }
 }
 
 /// The result of [`Mailbox::pop`].
 pub(super) enum Popped {
-    Envelope(Box<Envelope>),
+    Message,
     /// The first message may not start now.
     Blocked,
     Empty {
@@ -171,8 +190,9 @@ pub(super) enum Demand {
 }
 
 impl Mailbox {
-    pub fn new(kind: Arc<Kind>, target: Target, term: OwnershipTerm) -> Arc<Self> {
+    pub fn new(engine: Arc<EngineHandle>, kind: Arc<Kind>, target: Target, term: OwnershipTerm) -> Arc<Self> {
         Arc::new(Self {
+            engine,
             target,
             term,
             progress: Progress::default(),
@@ -196,9 +216,9 @@ impl Mailbox {
 
     /// Returns a closed mailbox with these tells, so that this node can run them after the key has moved.
     pub fn extended(&self, tells: Vec<Envelope>) -> Arc<Self> {
-        let mailbox = Self::new(self.kind.clone(), self.target.clone(), self.term.extended());
+        let mailbox = Self::new(self.engine.clone(), self.kind.clone(), self.target.clone(), self.term.extended());
         drop(self.task.get().map(|task| mailbox.task.set(task.clone())));
-        mailbox.incoming.lock().envelopes = tells.into();
+        mailbox.incoming.lock().envelopes = tells.into_iter().map(Envelope::requeue).collect();
         mailbox.is_closed.store(true, Ordering::Release);
         mailbox
     }
@@ -211,10 +231,10 @@ impl Mailbox {
     /// Returns true if a sender may queue this message without looking for the key's owner, or waiting for an earlier
     /// one. It also converts the message to the actor's types. `now` is the coarse time.
     #[inline]
-    pub fn admits_directly(&self, engine: &EngineHandle, message: &mut Message, now: Duration) -> bool {
-        let is_ending = self.kind.activity.phases.closed.is_set() || engine.env.terms.node_ended.is_set();
+    pub fn admits_directly(&self, message: &mut Message, now: Duration) -> bool {
+        let is_ending = self.kind.activity.phases.closed.is_set() || self.engine.env.terms.node_ended.is_set();
         let is_open = !is_ending && self.is_direct.load(Ordering::Acquire) && self.term.holds_at(now);
-        is_open && self.kind.definition.prepare(message).is_ok()
+        is_open && self.kind.prepare(message).is_ok()
     }
 
     pub fn set_status(&self, status: Status) {
@@ -222,7 +242,7 @@ impl Mailbox {
     }
 
     /// Records the start of a hook, or of a call from a timer or a stream. No ask waits for those.
-    pub fn begin_call(&self, method: Cow<'static, str>) {
+    pub fn begin_call(&self, method: CallName) {
         let mut queue = self.queue();
         queue.status = Status::running(method);
         queue.waits.chain = Chain::default();

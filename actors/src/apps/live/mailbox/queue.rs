@@ -2,16 +2,21 @@
 //!
 //! A sender takes a permit from `room`, and appends to `incoming`. The task takes all incoming envelopes at once, as
 //! its *batch*, so it meets the senders at their lock only once for many messages. It also returns the permits
-//! together: before it takes the next batch, and whenever it waits.
+//! together: for each [`PORTION`] of messages, before it takes the next batch, and whenever it waits.
+//!
+//! A busy task wakes only one waiting sender for each portion. If it woke all of them, most would queue one message
+//! and wait again. Before the task itself waits, it wakes as many senders as there is room for.
 
-use super::{Demand, Incoming, Mailbox, Popped, Queue, Status};
-use crate::apps::live::envelope::Envelope;
+use super::{CallName, Demand, Incoming, Mailbox, Popped, Queue, Status};
+use crate::apps::live::envelope::{Envelope, MessageSpan, Queued, ReplyChannel, Reserved};
 use crate::apps::live::payload::Message;
 use parking_lot::MutexGuard;
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tokio::sync::SemaphorePermit;
+
+/// The number of permits that a busy task returns at once.
+const PORTION: u32 = 128;
 
 /// Counts a sender that waits for room, until it is dropped.
 pub(in crate::apps::live) struct WaitingSender<'a>(&'a Mailbox);
@@ -36,25 +41,33 @@ impl Mailbox {
         is_full.then(|| WaitingSender(self))
     }
 
-    /// Queues an envelope, and returns the number of incoming envelopes. `room` is the sender's permit if it has waited.
+    /// Queues a message, and returns the number of incoming messages.
     ///
     /// Returns the message instead if the mailbox is closed or full, or if it is an ask that would deadlock (`chain.rs`).
     #[inline]
-    pub fn push(&self, room: Option<SemaphorePermit<'_>>, mut envelope: Envelope) -> Result<usize, Message> {
-        let is_cycle = self.cycle(&envelope.message).is_some();
+    pub fn push(
+        &self,
+        reserved: Reserved<'_>,
+        message: Message,
+        span: MessageSpan,
+        reply_to: Option<ReplyChannel>,
+    ) -> Result<usize, Message> {
+        let Reserved { count, room, later } = reserved;
+        let is_cycle = self.cycle(&message).is_some();
         let mut incoming = self.incoming.lock();
         if is_cycle || self.is_closed() {
-            return Err(envelope.message);
+            return Err(message);
         }
         if room.is_none() && incoming.spare_room > 0 {
             incoming.spare_room -= 1;
         } else {
-            let Some(room) = room.or_else(|| self.room.try_acquire().ok()) else { return Err(envelope.message) };
+            let Some(room) = room.or_else(|| self.room.try_acquire().ok()) else { return Err(message) };
             room.forget();
         }
 
-        envelope.receipt.permit.accept();
-        incoming.envelopes.push_back(envelope);
+        // `Receipt::of_queued` takes these over.
+        mem::forget((count, later));
+        incoming.envelopes.push_back(Queued::new(message, span, reply_to));
         let (count, wakes_task) = (incoming.envelopes.len(), mem::take(&mut incoming.is_awaited));
         drop(incoming);
         if wakes_task {
@@ -63,12 +76,12 @@ impl Mailbox {
         Ok(count)
     }
 
-    /// Takes the first envelope that somebody still wants, if `may_start` is true. Drops the asks before it whose
-    /// callers have given up.
+    /// Moves the first message that somebody still wants to `taken`, if `may_start` is true. Drops the asks before it
+    /// whose callers have given up.
     ///
-    /// If the queue is empty, the next push wakes the task.
+    /// The caller must at once make the message's `Receipt`. If the queue is empty, the next push wakes the task.
     #[inline]
-    pub fn pop(&self, may_start: bool) -> Popped {
+    pub fn pop(self: &Arc<Self>, may_start: bool, taken: &mut Option<Queued>) -> Popped {
         let mut queue = loop {
             let mut queue = self.queue();
             let is_closed = self.refill(&mut queue);
@@ -77,20 +90,24 @@ impl Mailbox {
                 let was_released = mem::take(&mut queue.was_released);
                 return Popped::Empty { is_closed, is_kept: queue.keepers > 0, was_released };
             };
-            if !first.receipt.is_abandoned() {
+            if !first.is_abandoned() {
                 break queue;
             }
-            settle_first(queue);
+            self.settle_first(queue);
         };
 
-        let Some(mut envelope) = may_start.then(|| queue.pop_front()).flatten() else {
+        if queue.unreturned_room >= PORTION {
+            self.pass_on_room(&mut queue, &mut self.incoming.lock(), 1);
+        }
+        *taken = if may_start { queue.pop_front() } else { None };
+        let Some(first) = taken else {
             queue.status = Status::Between;
-            self.release_room(&mut queue);
+            self.pass_on_room(&mut queue, &mut self.incoming.lock(), u32::MAX);
             return Popped::Blocked;
         };
-        queue.status = Status::running(envelope.message.method.clone());
-        queue.waits.chain = mem::take(&mut envelope.message.chain);
-        Popped::Envelope(envelope)
+        queue.status = Status::running(CallName::Method(first.method));
+        queue.waits.chain = first.chain.clone();
+        Popped::Message
     }
 
     /// Takes the next batch if the last one is used up. Returns true if it has found the mailbox closed.
@@ -101,8 +118,9 @@ impl Mailbox {
         }
 
         let mut incoming = self.incoming.lock();
-        self.pass_on_room(queue, &mut incoming);
         incoming.is_awaited = incoming.envelopes.is_empty();
+        let senders_max = if incoming.is_awaited { u32::MAX } else { 1 };
+        self.pass_on_room(queue, &mut incoming, senders_max);
         if !incoming.is_awaited {
             mem::swap(&mut queue.batch, &mut incoming.envelopes);
         }
@@ -117,23 +135,24 @@ impl Mailbox {
     #[inline]
     fn release_room(&self, queue: &mut Queue) {
         if queue.unreturned_room > 0 {
-            self.pass_on_room(queue, &mut self.incoming.lock());
+            self.pass_on_room(queue, &mut self.incoming.lock(), u32::MAX);
         }
     }
 
+    /// Returns the task's permits, and wakes up to `senders_max` of the senders that wait for one.
     #[inline]
-    fn pass_on_room(&self, queue: &mut Queue, incoming: &mut Incoming) {
-        let permits = mem::take(&mut queue.unreturned_room);
-        if incoming.waiting_senders == 0 {
-            incoming.spare_room += permits;
-        } else {
-            self.room.add_permits(permits);
+    fn pass_on_room(&self, queue: &mut Queue, incoming: &mut Incoming, senders_max: u32) {
+        incoming.spare_room += mem::take(&mut queue.unreturned_room);
+        let woken = incoming.waiting_senders.min(senders_max).min(incoming.spare_room);
+        if woken > 0 {
+            incoming.spare_room -= woken;
+            self.room.add_permits(woken as usize);
         }
     }
 
     /// Takes the envelope that [`Self::first_demand`] has seen, which fails because its actor cannot start.
-    pub fn take_first(&self) -> Option<Box<Envelope>> {
-        self.queue().pop_front()
+    pub fn take_first(self: &Arc<Self>) -> Option<Envelope> {
+        self.queue().pop_front().map(|first| first.into_envelope(self))
     }
 
     /// Returns whether the first message is an ask or a tell. Drops the asks whose callers have given up. If there is no
@@ -141,22 +160,31 @@ impl Mailbox {
     ///
     /// The message stays queued while the actor starts, so that a handover can still forward it first. But it returns
     /// its permit to `room` now, so it no longer counts toward the mailbox's capacity.
-    pub fn first_demand(&self) -> Option<Demand> {
+    pub fn first_demand(self: &Arc<Self>) -> Option<Demand> {
         loop {
             let mut queue = self.queue();
             self.refill(&mut queue);
             let first = queue.batch.front()?;
-            if first.receipt.is_abandoned() {
-                settle_first(queue);
+            if first.is_abandoned() {
+                self.settle_first(queue);
                 continue;
             }
 
-            let demand = if first.receipt.reply_to.is_some() { Demand::Ask } else { Demand::Tell };
+            let demand = if first.reply_to.is_some() { Demand::Ask } else { Demand::Tell };
             // Whoever waits for this message also waits for the start hook.
-            queue.waits.chain = first.message.chain.clone();
-            queue.unreturned_room += usize::from(!mem::replace(&mut queue.has_first_returned_room, true));
+            queue.waits.chain = first.chain.clone();
+            queue.unreturned_room += u32::from(!mem::replace(&mut queue.has_first_returned_room, true));
             self.release_room(&mut queue);
             return Some(demand);
+        }
+    }
+
+    /// Drops the first message as handled. The lock is released first, because that drops a value of the application.
+    fn settle_first(self: &Arc<Self>, mut queue: MutexGuard<'_, Queue>) {
+        let abandoned = queue.pop_front();
+        drop(queue);
+        if let Some(abandoned) = abandoned {
+            abandoned.into_envelope(self).receipt.permit.settle();
         }
     }
 
@@ -182,7 +210,7 @@ impl Mailbox {
         self.later_room.close();
         self.stopped.notify_waiters();
         self.kind.activity.forget(self);
-        envelopes.filter_map(Envelope::return_ask).collect()
+        envelopes.filter_map(|queued| queued.into_envelope(self).return_ask()).collect()
     }
 
     /// Frees the memory of an earlier backlog, if the mailbox is empty now.
@@ -197,18 +225,9 @@ impl Mailbox {
 
 impl Queue {
     #[inline]
-    fn pop_front(&mut self) -> Option<Box<Envelope>> {
+    fn pop_front(&mut self) -> Option<Queued> {
         let envelope = self.batch.pop_front()?;
-        self.unreturned_room += usize::from(!mem::take(&mut self.has_first_returned_room));
+        self.unreturned_room += u32::from(!mem::take(&mut self.has_first_returned_room));
         Some(envelope)
-    }
-}
-
-/// Drops the first envelope as handled. The lock is released first, because that drops a value of the application.
-fn settle_first(mut queue: MutexGuard<'_, Queue>) {
-    let abandoned = queue.pop_front();
-    drop(queue);
-    if let Some(abandoned) = abandoned {
-        abandoned.receipt.permit.settle();
     }
 }

@@ -1,4 +1,4 @@
-//! Live actors on real stores and connections: through a restart of their store, and with many subscriptions.
+//! Live actors on real stores and connections: through a restart of their store, with large messages, and with many subscriptions.
 
 use futures::future::{join_all, try_join_all};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -20,6 +20,7 @@ const NEXT: Method<Counter, (), u32> = Method::new("next");
 const FORWARD: Method<Counter, String> = Method::new("forward");
 /// Asks a key `NEXT`.
 const ASK_NEXT: Method<Counter, String, u32> = Method::new("ask_next");
+const ECHO: Method<Counter, String, String> = Method::new("echo");
 const COUNTS: Topic<Counter, u32> = Topic::new("counts");
 
 impl LiveActor for Counter {
@@ -80,6 +81,7 @@ impl Nodes {
                 .method(NEXT, next)
                 .method(FORWARD, forward)
                 .method(ASK_NEXT, ask_next)
+                .method(ECHO, |_: &mut Live<Counter>, text| ready(Ok::<_, HookError>(text)))
                 .start()
                 .unwrap();
             nodes.push(node);
@@ -224,6 +226,27 @@ async fn actors_that_tell_each_other_lose_no_message_and_fail_no_ask_through_res
         nodes.shut_down().await;
     };
     tokio::join!(run(Store::postgres()), run(Store::valkey()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_arguments_and_replies_arrive_whole_beside_small_calls() {
+    let store = Store::valkey();
+    let nodes = Nodes::start(2, &store).await;
+    let client = nodes.nodes[0].client();
+    let call = async |key: usize| {
+        let actor = client.live(Counter::at(format!("large-{key}")));
+        // Around the sizes from which the receiver and the sender use another thread.
+        for (count, bytes) in (1..).zip([31 << 10, 33 << 10, 63 << 10, 65 << 10, 2 << 20]) {
+            let text = key.to_string().repeat(bytes / key.to_string().len());
+            actor.tell(ECHO, text.clone()).await.unwrap();
+            assert!(actor.ask(ECHO, text.clone()).timeout(PATIENCE).await.unwrap() == text, "{bytes} bytes");
+            assert_eq!(actor.ask(NEXT, ()).timeout(PATIENCE).await, Ok(count));
+        }
+    };
+    let before = instances(&nodes.nodes[1]).await;
+    join_all((0..24).map(call)).await;
+    assert!(instances(&nodes.nodes[1]).await > before, "no call has left its node");
+    nodes.shut_down().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,7 +10,7 @@ use crate::apps::live::StopReason;
 use crate::apps::live::delivery::successor::overlapped;
 use crate::apps::live::envelope::Receipt;
 use crate::apps::live::handover::STOP_HOOK_MAX;
-use crate::apps::live::mailbox::{Mailbox, Status, StopTurn};
+use crate::apps::live::mailbox::{CallName, Mailbox, Status, StopTurn};
 use crate::apps::live::outbox::Outbox;
 use crate::apps::live::reply::describe;
 use crate::apps::live::response::{guarded, report_panic};
@@ -183,7 +183,7 @@ impl Supervisor {
         guarded(target.span(None), async { running.instance().inputs().end(reason) }).await.map_err(panicked)?;
         self.phases().aborted.unless(StopTurn::take(mailbox)).await.ok_or_else(timed_out)?;
 
-        mailbox.begin_call("on_stop".into());
+        mailbox.begin_call(CallName::Hook("on_stop"));
         let began = self.clock().monotonic();
         let concurrent = kind.options.stop_hooks - kind.stop_turns.available_permits();
         let hook = async { running.instance().stop().await.map_err(|error| describe(&error)) };

@@ -10,7 +10,7 @@ use crate::apps::live::envelope::Receipt;
 use crate::apps::live::errors::not_run;
 use crate::apps::live::handover::{self, Until};
 use crate::apps::live::inputs::Inputs;
-use crate::apps::live::mailbox::{Demand, Mailbox, Status};
+use crate::apps::live::mailbox::{CallName, Demand, Mailbox, Status};
 use crate::apps::live::outbox::Outbox;
 use crate::apps::live::reply::describe;
 use crate::apps::live::response::guarded;
@@ -112,7 +112,7 @@ impl Supervisor {
         let demand = tokio::select! {
             biased;
             () = when(|| mailbox.is_held()) => None,
-            message = poll_fn(|_| mailbox.first_demand().map_or(Poll::Pending, Poll::Ready)) => Some(message),
+            message = poll_fn(|_| self.mailbox.first_demand().map_or(Poll::Pending, Poll::Ready)) => Some(message),
             () = subscriber => (mailbox.has_subscriber() && !self.is_closing()).then_some(Demand::Subscriber),
             () = nobody => None,
         };
@@ -127,7 +127,7 @@ impl Supervisor {
         let mailbox @ Mailbox { target, kind, .. } = &*self.mailbox;
         kind.count(Metric::LiveStarts, start_reason(demand, restarts));
         mailbox.topics.note_start();
-        mailbox.set_status(Status::running("start".into()));
+        mailbox.set_status(Status::running(CallName::Hook("start")));
 
         let inputs = Inputs::new(self.engine.clone(), self.mailbox.clone());
         let started = tokio::select! {
@@ -156,7 +156,7 @@ impl Supervisor {
         let error = error?;
 
         mailbox.set_status(Status::Paused);
-        let ask = if demand == Demand::Ask { mailbox.take_first() } else { None };
+        let ask = if demand == Demand::Ask { self.mailbox.take_first() } else { None };
         self.report_failed_start(&error, restarts.failing_since.is_none(), ask.map(|envelope| envelope.receipt));
 
         let pause = restarts.note_failed_start(self.clock().monotonic());

@@ -44,6 +44,20 @@ async fn results_errors_and_panics_are_the_same_from_every_node() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_handle_of_a_running_actor_outlives_that_instance() {
+    let rig = Rig::start(1).await;
+    let _world = serve(&rig);
+    probe(&rig.nodes[0], "key").ask(PUSH, 1).await.unwrap();
+    let handle = probe(&rig.nodes[0], "key");
+    assert_eq!(handle.ask(PUSH, 2).await, Ok(vec![1, 2]));
+
+    pass(2 * super::IDLE).await;
+    handle.tell(PUSH, 3).await.unwrap();
+    assert_eq!(handle.ask(PUSH, 4).await, Ok(vec![3, 4]));
+    assert_eq!(handle.address().to_string(), "probe/key");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_ask_waits_thirty_seconds_unless_it_has_its_own_timeout() {
     let rig = Rig::start(1).await;
     let (world, probe) = (serve(&rig), probe(&rig.nodes[0], "a"));

@@ -27,6 +27,26 @@ async fn senders_that_wait_for_one_mailbox_leave_room_for_other_actors() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_room_that_quick_calls_have_freed_reaches_every_waiting_sender_during_a_slow_call() {
+    let rig = Rig::start(1).await;
+    let _world = serve(&rig);
+    let actor = probe(&rig.nodes[0], "key");
+    actor.tell(WORK, 1).await.unwrap();
+    pass(SECOND / 2).await;
+    // This fills the mailbox. 300 quick calls and the slow one will leave it before the senders give up.
+    for position in 0..1024 {
+        let told = if position == 300 { actor.tell(WORK, 10).await } else { actor.tell(NOTE, String::new()).await };
+        told.unwrap();
+    }
+
+    let mut senders = JoinSet::new();
+    for actor in vec![actor; 400] {
+        senders.spawn(async move { actor.tell(NOTE, String::new()).await });
+    }
+    assert_eq!(senders.join_all().await.into_iter().flatten().count(), 301);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_call_that_stops_its_actor_leaves_its_room_to_the_next() {
     let (rig, mut options) = (Rig::start(1).await, ActorOptions::default());
     options.mailbox = 1;

@@ -40,7 +40,8 @@ pub async fn between_nodes(url: &str) -> Outcome<()> {
     let mut disturbers = JoinSet::<Outcome<()>>::new();
     disturbers.spawn(async move {
         loop {
-            receiver.ask(Ask::Text("x".repeat(16 << 20))).await?;
+            // Building the text takes milliseconds, which are not the runtime's.
+            receiver.ask(Ask::Text(tokio::task::spawn_blocking(|| "x".repeat(16 << 20)).await?)).await?;
         }
     });
     blocked.0.tell(WAIT, TIMEOUT.as_millis() as u64).await?;
