@@ -55,8 +55,8 @@ impl Kind {
     #[inline]
     pub fn prepare(&self, message: &mut Message) -> EngineResult<()> {
         // Both names are usually the same constant.
-        let is_called =
-            |known: &Signature| std::ptr::eq(&*known.name, &*message.method) || known.name == message.method;
+        let name: &str = &message.method;
+        let is_called = |known: &Signature| std::ptr::eq::<str>(known.name.as_ref(), name) || known.name == name;
         let index = self.methods.iter().position(is_called);
         message.index = index.ok_or_else(|| lacks_method(&self.name, &message.method, "method"))?;
         (self.method_of(message).convert)(&mut message.argument).map_err(|error| unreadable(&self.name, &error))

@@ -77,7 +77,7 @@ impl Shared {
     async fn read_answers(&self, stream: impl AsyncRead + Unpin) -> io::Result<Infallible> {
         let mut reader = Reader::new(stream);
         loop {
-            let answer = reader.next().await?;
+            let answer = reader.next(&self.outgoing).await?;
             // Nobody waits for the answer to a cancelled call.
             let reply_to = self.calls.lock().unanswered.remove(&answer.number);
             if let Some(reply_to) = reply_to {

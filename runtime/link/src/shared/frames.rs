@@ -10,6 +10,8 @@
 //! | 4 | The length of the message's bytes in this frame |
 //!
 //! A message over [`PIECE_BYTES`] travels as several frames. All but its last have the type [`PIECE`].
+//! The receiver confirms each of those, and only [`UNCONFIRMED_MAX`] may be on their way. Otherwise they would fill
+//! the sockets' buffers with megabytes, behind which every small message would wait.
 
 use crate::MESSAGE_BYTES_MAX;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -26,10 +28,14 @@ pub(super) const CALL: u8 = 16;
 pub(super) const CANCEL: u8 = 17;
 /// Carries a part of a message that a later frame completes.
 const PIECE: u8 = 18;
+/// Says that the sender has read one more piece. Its number is 0, which no call has.
+const CONFIRM: u8 = 19;
 
 const HEAD_BYTES: usize = 14;
 /// The most bytes of a message in one frame.
 pub(super) const PIECE_BYTES: usize = 32 << 10;
+/// The most pieces that the other side has yet to confirm.
+const UNCONFIRMED_MAX: usize = 16;
 /// The bytes that one read or write aims for.
 const TRANSFER_BYTES: usize = 64 << 10;
 
@@ -46,16 +52,24 @@ struct Unwritten {
 /// The messages that one side has yet to write.
 #[derive(Default)]
 pub(super) struct Outgoing {
-    queue: Mutex<VecDeque<Unwritten>>,
+    queue: Mutex<Queue>,
     /// Wakes the writer.
     filled: Notify,
+}
+
+#[derive(Default)]
+struct Queue {
+    ready: VecDeque<Unwritten>,
+    /// The large messages that wait for a confirmation.
+    paused: VecDeque<Unwritten>,
+    unconfirmed: usize,
 }
 
 impl Outgoing {
     pub fn push(&self, frame_type: u8, route: &'static str, number: u64, body: Bytes) {
         let mut queue = self.queue.lock();
-        queue.push_back(Unwritten { frame_type, route, number, rest: body, has_begun: false });
-        if queue.len() == 1 {
+        queue.ready.push_back(Unwritten { frame_type, route, number, rest: body, has_begun: false });
+        if queue.ready.len() == 1 {
             drop(queue);
             self.filled.notify_one();
         }
@@ -64,8 +78,8 @@ impl Outgoing {
     /// Takes back a message that is not completely written. Returns false if there is none with this number.
     pub fn withdraw(&self, number: u64) -> bool {
         let mut queue = self.queue.lock();
-        let position = queue.iter().position(|message| message.number == number);
-        let Some(withdrawn) = position.and_then(|position| queue.remove(position)) else { return false };
+        let remove = |list: &mut VecDeque<Unwritten>| list.remove(list.iter().position(|one| one.number == number)?);
+        let Some(withdrawn) = remove(&mut queue.ready).or_else(|| remove(&mut queue.paused)) else { return false };
         drop(queue);
 
         // The other side must drop the pieces that it has.
@@ -77,7 +91,18 @@ impl Outgoing {
 
     /// Drops all messages, and returns their numbers. The other side has received none of them completely.
     pub fn clear(&self) -> Vec<u64> {
-        self.queue.lock().drain(..).map(|message| message.number).collect()
+        let Queue { ready, paused, .. } = std::mem::take(&mut *self.queue.lock());
+        ready.into_iter().chain(paused).map(|message| message.number).collect()
+    }
+
+    /// Lets the large messages continue, because the other side has read a piece.
+    fn note_confirmation(&self) {
+        let Queue { ready, paused, unconfirmed } = &mut *self.queue.lock();
+        *unconfirmed = unconfirmed.saturating_sub(1);
+        if !paused.is_empty() {
+            ready.append(paused);
+            self.filled.notify_one();
+        }
     }
 
     /// Writes messages until the stream fails.
@@ -110,10 +135,14 @@ impl Outgoing {
         buffer.clear();
         let mut queue = self.queue.lock();
         while buffer.len() < TRANSFER_BYTES
-            && let Some(mut message) = queue.pop_front()
+            && let Some(mut message) = queue.ready.pop_front()
         {
             let length = message.rest.len().min(PIECE_BYTES);
             let is_last = length == message.rest.len();
+            if !is_last && queue.unconfirmed >= UNCONFIRMED_MAX {
+                queue.paused.push_back(message);
+                continue;
+            }
             let (frame_type, route) = if is_last { (message.frame_type, message.route) } else { (PIECE, "") };
 
             buffer.put_u8(frame_type);
@@ -125,7 +154,8 @@ impl Outgoing {
 
             if !is_last {
                 message.rest.advance(length);
-                queue.push_back(Unwritten { has_begun: true, ..message });
+                queue.unconfirmed += 1;
+                queue.ready.push_back(Unwritten { has_begun: true, ..message });
             }
         }
         !buffer.is_empty()
@@ -154,15 +184,21 @@ impl<R: AsyncRead + Unpin> Reader<R> {
     }
 
     /// Returns the next message. The end of the stream is an error. It is cancel-safe.
-    pub async fn next(&mut self) -> io::Result<Received> {
+    ///
+    /// `outgoing` is this side's queue, which sends the confirmations and learns of those that arrive.
+    pub async fn next(&mut self, outgoing: &Outgoing) -> io::Result<Received> {
         loop {
             // One read can hold a thousand messages, which must not keep other tasks from running.
             tokio::task::coop::consume_budget().await;
             if let Some(frame) = self.take_frame() {
-                match self.complete(frame)? {
-                    Some(message) => return Ok(message),
+                if frame.frame_type == CONFIRM {
+                    outgoing.note_confirmation();
+                } else if let Some(message) = self.complete(frame)? {
+                    return Ok(message);
+                } else {
+                    outgoing.push(CONFIRM, "", 0, Bytes::new());
                     // As in writing, the pieces of a large message leave time for other work.
-                    None => tokio::task::yield_now().await,
+                    tokio::task::yield_now().await;
                 }
                 continue;
             }

@@ -52,7 +52,7 @@ async fn answer_calls(
                 }
                 continue;
             }
-            message = reader.next() => message?,
+            message = reader.next(outgoing) => message?,
         };
 
         let number = message.number;

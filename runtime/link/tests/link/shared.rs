@@ -32,6 +32,28 @@ async fn a_small_call_overtakes_a_large_one() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_large_message_waits_for_its_receiver_and_a_small_one_does_not() {
+    let pair = Pair::connected_on(Channel::Actors).await;
+    let before = pair.seen.requests();
+    pair.pipes.cut("b", "a");
+    let large: Vec<_> = (0..3).map(|_| pair.spawn("echo", pattern(2 << 20))).collect();
+    settle().await;
+    let small = pair.spawn("echo", HELLO);
+    settle().await;
+    assert_eq!(pair.seen.requests(), before + 1);
+
+    // A cancelled message must leave its share to the others.
+    large[0].abort();
+    settle().await;
+    pair.pipes.heal();
+    assert_eq!(ended(small).await, Ok(HELLO));
+    for call in large.into_iter().skip(1) {
+        assert!(ended(call).await == Ok(pattern(2 << 20)));
+    }
+    assert_eq!(pair.seen.requests(), before + 3);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_broken_connection_tells_written_calls_from_unwritten_ones() {
     let pair = Pair::connected_on(Channel::Actors).await;
     let written = pair.spawn("held", HELLO);
