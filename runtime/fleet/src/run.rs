@@ -7,7 +7,7 @@
 
 use crate::adaptive_prefetch::WAIT_MAX_MS;
 use crate::dropped_wait;
-use crate::lease::{Lease, Returned};
+use crate::lease::{Lease, Returned, means_lost};
 use crate::outcome::{CATEGORY_PANIC, HandlerOutcome};
 use crate::pausing::Pause;
 use crate::pool::{Pool, Slot};
@@ -228,7 +228,8 @@ fn report_all(pool: &Arc<Pool>, reports: Vec<(Slot, Option<HandlerOutcome>)>) {
     }
 }
 
-/// Reports successes in one call. One that it does not settle is sent again alone, and gets its retries there.
+/// Reports successes in one call. One that fails is sent again alone and gets its retries there, unless its lease is
+/// lost.
 async fn complete_together(pool: Arc<Pool>, successes: Vec<(Slot, Option<Bytes>)>) {
     let completions = successes.iter().map(|(slot, result)| settle::completion(&slot.lease, result.clone()));
     // If the whole call fails, each single one meets the cause again and handles it.
@@ -236,8 +237,21 @@ async fn complete_together(pool: Arc<Pool>, successes: Vec<(Slot, Option<Bytes>)
         pool.host.engine().complete_executions(completions.collect()).await.unwrap_or_default().into_iter();
 
     for (slot, result) in successes {
-        if !matches!(replies.next(), Some(Ok(_))) || slot.lease.is_lingering() {
-            pool.spawn(report(slot, Some(HandlerOutcome::Complete(result))).map(drop));
+        match replies.next() {
+            Some(Ok(_)) => {}
+            Some(Err(error)) if means_lost(&error) => {
+                slot.lease.learn(&error);
+                settle::log_unreported(&slot.lease, &error);
+            }
+            _ => {
+                pool.spawn(report(slot, Some(HandlerOutcome::Complete(result))).map(drop));
+                continue;
+            }
+        }
+
+        // Giving a lingering lease back tells the engine that its handler has stopped.
+        if slot.lease.is_lingering() {
+            pool.spawn(report(slot, None).map(drop));
         }
     }
 }

@@ -183,7 +183,7 @@ pub(crate) async fn give_back(pool: &Pool, lease: &Lease, started: bool) {
 }
 
 /// Logs an outcome that did not reach the engine.
-fn log_unreported(lease: &Lease, error: &EngineError) -> Settled {
+pub(crate) fn log_unreported(lease: &Lease, error: &EngineError) -> Settled {
     let execution = lease.claimed.execution_id;
     if means_lost(error) {
         tracing::debug!(%execution, %error, "a handler finished after its lease was lost");

@@ -103,21 +103,17 @@ async fn a_backup_of_another_store_is_refused_with_the_remedy() {
     assert!(node.snapshot().await.unwrap_err().to_string().contains("pg_dump"));
 }
 
-/// The handlers end together, so their results reach the engine in batches.
+/// The handlers never wait, so their results reach the engine in batches. A node on the memory store sends none.
 #[tokio::test]
 async fn a_result_that_cannot_be_stored_fails_alone() {
     const COUNT: usize = 40;
-    let node = Node::builder().memory().open().await.unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::builder().sqlite(dir.path().join("work.db")).open().await.unwrap();
     let client = node.client();
     let submitted = client.submit_many((0..COUNT).map(|number| client.submit_json("fill", &number))).await;
 
-    let all_run = std::sync::Arc::new(tokio::sync::Barrier::new(COUNT));
-    let fill = move |Payload(number): Payload<usize>| {
-        let all_run = all_run.clone();
-        async move {
-            all_run.wait().await;
-            vec![b'x'; if number == 7 { leasehold_core::command::PAYLOAD_BYTES_MAX + 1 } else { number + 1 }]
-        }
+    let fill = async |Payload(number): Payload<usize>| {
+        vec![b'x'; if number == 7 { leasehold_core::command::PAYLOAD_BYTES_MAX + 1 } else { number + 1 }]
     };
     node.worker("worker").slots(COUNT as u32).on("fill", fill).start().await.unwrap();
 
@@ -126,4 +122,40 @@ async fn a_result_that_cannot_be_stored_fails_alone() {
         let expected = if number == 7 { ("failed", None) } else { ("completed", Some(number + 1)) };
         assert_eq!((outcome.public_state.as_str(), outcome.result.map(|result| result.len())), expected);
     }
+}
+
+/// One claim takes all tasks. Their handlers never wait, so their results reach the engine in batches.
+#[tokio::test]
+async fn a_result_under_a_revoked_lease_counts_as_one_fenced_call() {
+    use leasehold::contract::{Leases, RevokeLease};
+    const COUNT: usize = 16;
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::builder().sqlite(dir.path().join("work.db")).open().await.unwrap();
+    let client = node.client();
+    let submitted = client.submit_many((0..COUNT).map(|_| client.submit("job", Vec::new()))).await;
+    let ids: Vec<_> = submitted.into_iter().map(|submitted| submitted.unwrap().execution_id).collect();
+
+    // The first handler blocks the others until it has revoked all leases.
+    let engine = node.engine().clone();
+    let runtime = tokio::runtime::Handle::current();
+    let unrevoked = std::sync::Mutex::new(ids.clone());
+    let job = move || {
+        for execution_id in unrevoked.lock().unwrap().drain(..) {
+            let reason = "a test".to_owned();
+            let revoke = RevokeLease { execution_id, expected_lease_id: None, worker_instance_id: None, reason };
+            let revoke = || runtime.block_on(engine.revoke_lease(revoke)).unwrap();
+            std::thread::scope(|scope| scope.spawn(revoke).join().unwrap());
+        }
+        async {}
+    };
+    let worker = node.worker("worker").slots(COUNT as u32).on("job", job).start().await.unwrap();
+    for id in ids {
+        assert_eq!(client.wait(id, PATIENCE).await.unwrap().public_state.as_str(), "completed");
+    }
+    worker.drain(PATIENCE).await;
+
+    let metrics = node.engine().metrics().await;
+    let fenced: Vec<_> = metrics.lines().filter(|line| line.starts_with("leasehold_fenced_calls_total")).collect();
+    let counts = fenced.iter().map(|line| line.rsplit_once(' ').unwrap().1.parse::<usize>().unwrap());
+    assert_eq!(counts.sum::<usize>(), COUNT, "{fenced:?}");
 }
