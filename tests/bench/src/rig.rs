@@ -31,10 +31,10 @@ pub(super) const KIND: &str = "checksum";
 const SINGLE_CALLERS: usize = 256;
 
 /// Callers that submit in bulk at the same time.
-pub(super) const BULK_CALLERS: usize = 4;
+const BULK_CALLERS: usize = 4;
 
 /// Executions per call of a bulk submission.
-pub(super) const BULK: usize = 500;
+const BULK: usize = 500;
 
 /// Grace period for handlers at shutdown. All of them finish much sooner.
 pub(super) const GRACE: Duration = Duration::from_mins(1);

@@ -40,9 +40,11 @@ impl Language {
 }
 
 /// The quantity that is measured.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum Figure {
     Drain,
+    /// A drain by a node that has restarted since the submission, and so reads each job from the store.
+    Restarted,
     /// A drain of jobs with retries and a timeout.
     Timeout,
     /// The first tenth of a large backlog, after a restart of all programs but the store.
@@ -62,8 +64,9 @@ pub(super) enum Figure {
 }
 
 impl Figure {
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Drain,
+        Self::Restarted,
         Self::Timeout,
         Self::Cold,
         Self::Bulk,
@@ -81,6 +84,7 @@ impl Figure {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Drain => "drain",
+            Self::Restarted => "restarted",
             Self::Timeout => "timeout",
             Self::Cold => "cold",
             Self::Bulk => "bulk",
@@ -100,9 +104,15 @@ impl Figure {
         if matches!(self, Self::Processor) { Self::P99.name() } else { self.name() }
     }
 
+    /// Returns the figure of the peers that ours is compared with. Their drains always read the jobs from the store.
+    pub const fn of_peers(self) -> Self {
+        if matches!(self, Self::Restarted) { Self::Drain } else { self }
+    }
+
     pub const fn title(self) -> &'static str {
         match self {
             Self::Drain => "Drain",
+            Self::Restarted => "Drain after a restart",
             Self::Timeout => "Drain, timeout",
             Self::Cold => "Cold backlog",
             Self::Bulk => "Bulk submit",
@@ -121,6 +131,7 @@ impl Figure {
     pub const fn description(self) -> &'static str {
         match self {
             Self::Drain => "Jobs completed",
+            Self::Restarted => "Jobs completed after a restart",
             Self::Timeout => "Jobs with retries and a timeout completed",
             Self::Cold => "Jobs run from a large backlog after a restart",
             Self::Bulk => "Jobs submitted in batches",

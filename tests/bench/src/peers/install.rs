@@ -13,12 +13,14 @@ const PACKAGES: &str = include_str!("../../peers/package.json");
 const GRAPHILE_MANIFEST: &str = include_str!("../../peers/graphile/Cargo.toml");
 const RUST_MANIFEST: &str = include_str!("../../peers/rust/Cargo.toml");
 const ACTORS_MANIFEST: &str = include_str!("../../peers/actors/Cargo.toml");
+const OLDER_PROGRAM: &str = include_str!("../../../older-program");
 const REQUIREMENTS: &str = include_str!("../../peers/requirements.txt");
 const TEMPORAL: &str = "temporalio-cli=1.7.0";
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 const SDK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../sdks/python");
 
-/// The executables of the peers in Rust. Each path begins with the folder of its Cargo project.
+/// The executables in Rust. Each path begins with the folder of its Cargo project.
+pub(super) const JOBS: &str = "jobs/target/release/jobs";
 pub(super) const GRAPHILE: &str = "graphile/target/release/graphile";
 pub(super) const APALIS: &str = "rust/target/release/apalis";
 pub(super) const RESTATE: &str = "rust/target/release/restate";
@@ -32,7 +34,7 @@ const OFFLINE: &str = "offline.sh";
 /// Starts a script as the first process of new namespaces. All processes in them end with it.
 const UNSHARE: &str = "/usr/bin/unshare --map-root-user --net --pid --kill-child -- /bin/sh";
 
-const FILES: [(&str, &str); 36] = [
+const FILES: [(&str, &str); 38] = [
     ("package.json", PACKAGES),
     ("graphile/Cargo.toml", GRAPHILE_MANIFEST),
     ("graphile/src/main.rs", include_str!("../../peers/graphile/src/main.rs")),
@@ -40,6 +42,8 @@ const FILES: [(&str, &str); 36] = [
     ("rust/src/measure.rs", include_str!("../../peers/rust/src/measure.rs")),
     ("rust/src/bin/apalis.rs", include_str!("../../peers/rust/src/bin/apalis.rs")),
     ("rust/src/bin/restate.rs", include_str!("../../peers/rust/src/bin/restate.rs")),
+    ("jobs/Cargo.toml", include_str!("../../peers/jobs/Cargo.toml")),
+    ("jobs/src/main.rs", include_str!("../../peers/jobs/src/main.rs")),
     ("actors/Cargo.toml", ACTORS_MANIFEST),
     ("actors/src/lib.rs", include_str!("../../peers/actors/src/lib.rs")),
     ("actors/src/loads.rs", include_str!("../../peers/actors/src/loads.rs")),
@@ -73,6 +77,7 @@ const FILES: [(&str, &str); 36] = [
 
 /// Install scripts stay off, because one of Restate's packages reports its installation.
 const NPM: &str = "npm install --ignore-scripts --no-audit --no-fund --no-update-notifier --loglevel=error";
+const BUILD_JOBS: &str = "cargo build --release --manifest-path jobs/Cargo.toml --target-dir jobs/target";
 const PIP: &str = "env venv/bin/pip install --quiet --disable-pip-version-check --requirement requirements.txt";
 const CONDA: &str = "micromamba create --quiet --yes --override-channels --channel conda-forge \
                      --root-prefix conda/cache --prefix ./conda/temporal";
@@ -119,6 +124,7 @@ impl Installed {
         match (side.language, side.launch) {
             (Language::Python, _) => self.install_python().await,
             (Language::Rust, Launch::Peer(program) | Launch::Offline { program, .. }) => self.build(program).await,
+            (_, Launch::Embedded) => self.build_jobs().await,
             _ => Ok(()),
         }
     }
@@ -138,14 +144,36 @@ impl Installed {
         self.once(&format!("{project}target/.installed"), &sources, &cargo).await
     }
 
-    /// Builds the actor libraries beside this checkout of Leasehold, which may have changed since the last run.
-    pub async fn build_actors(&self) -> BenchResult<()> {
+    /// Makes `leasehold` a link to this checkout.
+    fn link_repository(&self) -> BenchResult<()> {
         let link = self.path("leasehold");
         if Path::new(&link).is_symlink() {
             fs::remove_file(&link)?;
         }
-        std::os::unix::fs::symlink(REPOSITORY, link)?;
+        Ok(std::os::unix::fs::symlink(REPOSITORY, link)?)
+    }
 
+    /// Builds [`JOBS`] with this checkout of Leasehold, which may have changed since the last run.
+    pub async fn build_jobs(&self) -> BenchResult<()> {
+        self.link_repository()?;
+        self.run(BUILD_JOBS).await
+    }
+
+    /// Builds [`JOBS`] with the last release, in a folder of its own. Returns the path of the executable.
+    pub async fn build_older_jobs(&self) -> BenchResult<String> {
+        let commit = OLDER_PROGRAM.lines().find(|line| !line.starts_with('#')).ok_or("older-program has no commit")?;
+        self.link_repository()?;
+        let older = Self::prepare(&self.0.join("older"), &[]).await?;
+        older.once("leasehold/.cloned", "", "git clone --quiet --no-checkout ../leasehold leasehold").await?;
+        older.run(&format!("git -C leasehold fetch --quiet origin {commit}")).await?;
+        older.run(&format!("git -C leasehold checkout --quiet {commit}")).await?;
+        older.run(BUILD_JOBS).await?;
+        Ok(older.path(JOBS))
+    }
+
+    /// Builds the actor libraries beside this checkout of Leasehold, which may have changed since the last run.
+    pub async fn build_actors(&self) -> BenchResult<()> {
+        self.link_repository()?;
         for feature in ["local", "ractor-cluster"] {
             let project = "--manifest-path actors/Cargo.toml --target-dir actors/target";
             self.run(&format!("cargo build --release {project} --features {feature}")).await?;

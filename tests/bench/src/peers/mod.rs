@@ -12,6 +12,7 @@ mod from_sdks;
 mod host;
 mod install;
 mod live;
+mod older;
 mod ours;
 mod pages;
 mod program;
@@ -25,7 +26,7 @@ use super::options::{BackendName, Common, Sync};
 use super::report::{Report, line};
 use super::{BenchResult, machine, stores};
 pub(crate) use figure::Language;
-use figure::STORES;
+use figure::{Figure, STORES};
 use install::Installed;
 use roster::{Launch, OURS};
 use serde_json::json;
@@ -51,6 +52,16 @@ pub(super) struct Args {
     /// Compare live actors with other actor libraries, instead of the durable work.
     #[arg(long, conflicts_with_all = ["only", "from", "executions", "distance_us", "results", "resume", "json"])]
     live: bool,
+    /// Compare the Rust drains and bulk submissions with those of the last release, instead of the peers.
+    #[arg(long, conflicts_with_all = ["live", "from", "results", "resume", "json"])]
+    older: bool,
+    /// The figures of `--older`, joined by commas.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "drain,restarted,bulk", requires = "older")]
+    #[arg(hide_possible_values = true)]
+    figures: Vec<Figure>,
+    /// Two builds of `tests/bench/peers/jobs` for `--older` to compare, so that it builds nothing.
+    #[arg(long, num_args = 2, value_names = ["OURS", "OLDER"], action = clap::ArgAction::Set, requires = "older")]
+    programs: Option<Vec<String>>,
     /// Jobs of a drain. A bulk submission has four times as many, and a cold backlog ten times.
     #[arg(long, default_value_t = EXECUTIONS)]
     executions: NonZeroUsize,
@@ -128,6 +139,9 @@ pub(super) async fn run(args: &Args) -> BenchResult<()> {
     if args.live {
         return live::run(args).await;
     }
+    if args.older {
+        return older::run(args).await;
+    }
 
     let sides: Vec<_> = args.stores().into_iter().flat_map(|store| roster::sides(store, args.from)).collect();
     let is_used = |language: &Language| sides.iter().any(|side| side.language == *language);
@@ -203,6 +217,7 @@ async fn measure(args: &Args, store: BackendName, installed: &Installed, sheet: 
             let count = run.count(args.executions.get());
             let samples = match run.side.launch {
                 Launch::Bench => ours::measure(&*place, &run, count).await,
+                Launch::Embedded => site.measure(installed.command(language, install::JOBS), &run, count).await,
                 Launch::Sdk(script) => {
                     from_sdks::measure(&*place, installed.interpreter(language), script, &run, count).await
                 }

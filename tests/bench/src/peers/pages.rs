@@ -1,9 +1,9 @@
 //! Writes the CSV, the chart, the comparison in the manual and the table of the README from one sheet.
 
 use super::chart;
-use super::figure::Figure;
+use super::figure::{Figure, store_title};
 use super::roster::{Kind, TEMPORAL};
-use super::sheet::Sheet;
+use super::sheet::{Series, Sheet};
 use super::table::{self, Row, number, value};
 use crate::BenchResult;
 use std::fs;
@@ -68,7 +68,18 @@ fn comparison(sheet: &Sheet, rows: &[Row<'_>]) -> String {
         table::by_language(rows),
         temporal(sheet, rows),
     ];
-    paragraphs.join("\n\n")
+    paragraphs.into_iter().chain(further(sheet)).collect::<Vec<_>>().join("\n\n")
+}
+
+/// Returns the table of the settings that are neither a default nor the fastest, if the sheet has any.
+fn further(sheet: &Sheet) -> Option<String> {
+    let line = |series: &Series| {
+        let Series { figure, store, system, setting, .. } = series;
+        format!("\n| {} | {} | {system} | {setting} | {} |", figure.title(), store_title(*store), value(series))
+    };
+    let lines: String = sheet.series.iter().filter(|series| series.kind == Kind::Further).map(line).collect();
+    let titles = "| figure | store | system | setting | result |\n|---|---|---|---|---:|";
+    (!lines.is_empty()).then(|| format!("### Further settings\n\n{titles}{lines}"))
 }
 
 /// Returns the table of Temporal, which users ask for also where it is not the best peer.
@@ -100,6 +111,12 @@ mod tests {
         for (name, text) in files(&published().unwrap()).unwrap() {
             assert!(read(name).unwrap() == text, "{name} differs; run `cargo xtask bench peers --rewrite --debug`");
         }
+    }
+
+    #[test]
+    fn a_further_setting_has_its_own_row() {
+        let sheet = super::super::sheet::tests::sheet("Valkey,Rust,drain,A,further,,,20,whole,with locks").unwrap();
+        assert!(further(&sheet).unwrap().ends_with("|\n| Drain | Valkey | A | with locks | 20/s |"));
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | Leasehold | More slots and `prefetch`, and actor methods marked `pure`, which run in batches | Payload, result, attempts and events |
 //! | graphile-worker, graphile_worker | Prefetch of 500, and batched completions that handlers do not wait for | Nothing |
-//! | apalis | Batches of 500 without task locks. On SQLite, one connection and `ANALYZE` before a drain. On Valkey, no events | Payload, status and result. Handlers do not wait for their results to be stored |
+//! | apalis | Batches of 500 without task locks. On SQLite, one connection and `ANALYZE` before a drain. On Valkey, no events | Payload, status and result |
 //! | pg-boss | Batches of 250 | One row |
 //! | Procrastinate | Four processes | Nothing (by default, the job and its events) |
 //! | DBOS | The defaults, or more connections | Input, result and each step's result |
@@ -15,7 +15,7 @@
 //! | Temporal's development server | Local activities, whose results are stored together at the end | The history |
 
 use super::figure::Figure::{
-    self, Ask, Bulk, Cold, Drain, HotKey, Keys, P99, Processor, Retries, Steps, Submit, Timeout,
+    self, Ask, Bulk, Cold, Drain, HotKey, Keys, P99, Processor, Restarted, Retries, Steps, Submit, Timeout,
 };
 use super::figure::Language::{self, Node, Python, Rust};
 use super::figure::STORES;
@@ -49,6 +49,8 @@ pub(super) struct Side {
 pub(super) enum Launch {
     /// The bench itself.
     Bench,
+    /// The program `jobs`, which embeds a node and is built like the peers in Rust.
+    Embedded,
     /// A script with one of our SDKs, which calls a node in the bench.
     Sdk(&'static str),
     /// The script of a peer, or in Rust its executable.
@@ -62,17 +64,20 @@ pub(super) enum Launch {
 pub(super) enum Kind {
     Default,
     Tuned,
+    /// Neither the default nor the fastest, but closer to what the other side does.
+    Further,
     /// A default whose rate shows its polling interval, and not what the system can do.
     Polling,
 }
 
 impl Kind {
-    pub const ALL: [Self; 3] = [Self::Default, Self::Tuned, Self::Polling];
+    pub const ALL: [Self; 4] = [Self::Default, Self::Tuned, Self::Further, Self::Polling];
 
     pub const fn name(self) -> &'static str {
         match self {
             Self::Default => "default",
             Self::Tuned => "tuned",
+            Self::Further => "further",
             Self::Polling => "polling interval",
         }
     }
@@ -93,6 +98,10 @@ const fn tuned(text: &'static str, figures: &'static [Figure]) -> Setting {
     Setting { kind: Kind::Tuned, text, figures }
 }
 
+const fn further(text: &'static str, figures: &'static [Figure]) -> Setting {
+    Setting { kind: Kind::Further, text, figures }
+}
+
 const fn polling(text: &'static str) -> Setting {
     Setting { kind: Kind::Polling, text, figures: &[Drain] }
 }
@@ -101,20 +110,33 @@ const fn ours(language: Language, launch: Launch, settings: &'static [Setting]) 
     Side { system: OURS, language, launch, packages: &[], stores: &STORES, settings }
 }
 
-static SIDES: [Side; 20] = [
+static SIDES: [Side; 23] = [
     ours(
         Rust,
-        Launch::Bench,
+        Launch::Embedded,
         &[
             default("default, in the node", &[Drain]),
+            default("default, in the node", &[Restarted]),
             default("default, in the node", &[Bulk, Retries]),
-            default("default, over HTTP", &[Submit, Steps]),
-            default("default, over HTTP", ACTORS),
             tuned("256 slots, prefetch 500, in the node", &[Drain]),
-            tuned("in the node", &[Submit, Steps]),
-            tuned("a pure method, in the node", ACTORS),
         ],
     ),
+    // The peer on Valkey is a library, so our default has no server either.
+    Side { stores: &[Redis], ..ours(Rust, Launch::Embedded, &[default("default, in the node", &[Submit])]) },
+    Side { stores: &[Redis], ..ours(Rust, Launch::Bench, &[further("over HTTP", &[Submit])]) },
+    Side {
+        stores: &[Postgres, Sqlite],
+        ..ours(
+            Rust,
+            Launch::Bench,
+            &[
+                default("default, over HTTP", &[Submit, Steps]),
+                default("default, over HTTP", ACTORS),
+                tuned("in the node", &[Submit, Steps]),
+                tuned("a pure method, in the node", ACTORS),
+            ],
+        )
+    },
     ours(
         Node,
         Launch::Sdk("leasehold.js"),
@@ -161,6 +183,7 @@ static SIDES: [Side; 20] = [
             default("batches of 10", &[Drain, Submit]),
             tuned("batches of 500, no task locks, no events", &[Drain, Submit]),
             tuned("batches of 500, no task locks, no events", &[Bulk]),
+            further("batches of 500, with task locks and events", &[Drain]),
         ],
     },
     Side {
@@ -173,6 +196,7 @@ static SIDES: [Side; 20] = [
             default("batches of 10, 10 connections, synchronous=FULL", &[Drain, Submit]),
             tuned("batches of 500, no task locks, 1 connection, ANALYZE, synchronous=FULL", &[Drain, Submit]),
             tuned("batches of 500, no task locks, 1 connection, ANALYZE, synchronous=FULL", &[Bulk]),
+            further("batches of 500, with task locks, 1 connection, ANALYZE, synchronous=FULL", &[Drain]),
         ],
     },
     Side {
@@ -358,6 +382,7 @@ impl Run {
     fn arguments_for(&self, count: usize, figures: &str) -> Vec<String> {
         let setting = match self.setting.kind {
             Kind::Tuned => "fastest",
+            Kind::Further => "locking",
             _ if self.side.system == OURS => "plain",
             _ => "default",
         };
@@ -373,9 +398,9 @@ pub(super) fn sides(store: BackendName, from: Option<Language>) -> impl Iterator
 /// Returns the runs of one round on a store. Ours have only the figures in which they meet a peer.
 pub(super) fn runs(store: BackendName, from: Option<Language>) -> Vec<Run> {
     let sides = || sides(store, from);
-    let has_rival = |language: Language, figure| {
+    let has_rival = |language: Language, figure: Figure| {
         let rivals = sides().filter(|side| side.system != OURS && language.meets(side.language));
-        rivals.flat_map(|side| side.settings).any(|setting| setting.figures.contains(&figure))
+        rivals.flat_map(|side| side.settings).any(|setting| setting.figures.contains(&figure.of_peers()))
     };
     let run = |side: &'static Side, setting: &'static Setting| {
         let figures = setting.figures.iter().copied().filter(|&figure| has_rival(side.language, figure)).collect();
@@ -409,7 +434,7 @@ mod tests {
         for run in STORES.into_iter().flat_map(|store| runs(store, None)) {
             for figure in &run.figures {
                 match figure {
-                    Drain | Timeout | Cold => assert_eq!(run.count(1), 1, "{}", run.setting.text),
+                    Drain | Restarted | Timeout | Cold => assert_eq!(run.count(1), 1, "{}", run.setting.text),
                     Bulk | Retries => assert_eq!(run.count(1), BULK_FACTOR, "{}", run.setting.text),
                     _ => {}
                 }
@@ -425,7 +450,8 @@ mod tests {
             runs.filter(|run| run.setting.kind == Kind::Default).flat_map(|run| run.figures).collect()
         };
         assert_eq!(ours(Sqlite, Python), [Steps]);
-        assert_eq!(ours(Sqlite, Rust), [Drain, Bulk, Submit, Steps, Ask, HotKey, Keys]);
+        assert_eq!(ours(Sqlite, Rust), [Drain, Restarted, Bulk, Submit, Steps, Ask, HotKey, Keys]);
+        assert_eq!(ours(Redis, Rust), [Drain, Restarted, Bulk, Retries, Submit]);
         assert_eq!(ours(Redis, Node), [Drain, Bulk, Retries, Submit, P99, Processor, Timeout, Cold]);
     }
 

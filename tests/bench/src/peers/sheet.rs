@@ -196,7 +196,7 @@ impl Sheet {
         let mut rivals =
             self.of(store, figure).filter(|other| other.system != OURS && other.language == series.language);
         let contends = series.kind != Kind::Polling && rivals.all(|rival| series.ratio(rival) >= CONTENDS_FROM);
-        series.values.len() < round && (series.system == OURS || contends)
+        series.values.len() < round && (series.system == OURS || series.kind == Kind::Further || contends)
     }
 }
 

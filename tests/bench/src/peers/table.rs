@@ -30,10 +30,11 @@ pub(super) struct Row<'a> {
 
 /// Returns the rows by language, figure and store.
 pub(super) fn rows(sheet: &Sheet) -> Vec<Row<'_>> {
-    let row = |language: Language, figure, store| {
+    let row = |language: Language, figure: Figure, store| {
         let ours = || sheet.of(store, figure).filter(|series| series.system == OURS && series.language == language);
-        let peers =
-            || sheet.of(store, figure).filter(|series| series.system != OURS && language.meets(series.language));
+        let peers = || {
+            sheet.of(store, figure.of_peers()).filter(|series| series.system != OURS && language.meets(series.language))
+        };
         let default = ours().find(|series| series.kind == Kind::Default)?;
         let tuned = best(ours()).filter(|series| series.ratio(default) > 1.0);
         let peer = best(peers().filter(|series| series.language == language)).or_else(|| best(peers()))?;
@@ -247,9 +248,17 @@ mod tests {
     }
 
     #[test]
+    fn our_drain_after_a_restart_meets_the_ordinary_drain_of_a_peer() {
+        let lines = "Valkey,Rust,restarted,Leasehold,default,,,3,whole,s\nValkey,Rust,drain,A,tuned,,,2,whole,s";
+        assert!(
+            by_language(&rows(&sheet(lines).unwrap())).ends_with("restart | Valkey | 3.00/s |  | A 2.00/s | 1.50 |")
+        );
+    }
+
+    #[test]
     fn the_readme_loses_as_often_as_the_page() {
         let cases = STORES.into_iter().flat_map(|store| Figure::ALL.map(|figure| (store_title(store), figure)));
-        for (losses, expected) in [(0, 0), (9, 2), (18, 4), (27, 6), (36, 8)] {
+        for (losses, expected) in [(0, 0), (10, 2), (20, 4), (29, 6), (39, 8)] {
             let lines = cases.clone().enumerate().map(|(place, (store, figure))| {
                 let ours = if (place < losses) == figure.is_rate() { 1 } else { 3 };
                 let opening = format!("{store},Rust,{}", figure.name());

@@ -1,4 +1,4 @@
-//! Runs the program of a peer on new data.
+//! Runs the program of a peer, or our own `jobs`, on new data.
 
 use super::program::{self, Output};
 use super::roster::Run;

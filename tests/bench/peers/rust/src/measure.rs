@@ -1,4 +1,4 @@
-//! The measurements that the Rust programs of apalis and Restate share.
+//! The measurements that the Rust programs of Leasehold, apalis and Restate share.
 //!
 //! Arguments, output and methods are those of the scripts, which `measure.js` describes.
 
@@ -16,6 +16,8 @@ pub type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 const PAYLOAD_BYTES: usize = 1024;
 const WARM_UP: usize = 5000;
+const BULK: usize = 500;
+const BULK_CALLERS: usize = 4;
 
 pub const CALLERS: usize = 16;
 
@@ -26,6 +28,8 @@ pub const CALLS_FOR: Duration = Duration::from_millis(1500);
 /// The arguments of a program.
 pub struct Args {
     pub fastest: bool,
+    /// With `fastest`: keep the task locks and the events, which Leasehold cannot turn off.
+    pub locking: bool,
     pub count: usize,
     pub address: String,
     figures: String,
@@ -35,8 +39,9 @@ impl Args {
     pub fn read() -> Outcome<Self> {
         let words: Vec<_> = std::env::args().skip(1).collect();
         let [setting, count, figures, address] = <[String; 4]>::try_from(words)
-            .map_err(|_| "expected the arguments default|fastest COUNT FIGURES ADDRESS")?;
-        Ok(Self { fastest: setting == "fastest", count: count.parse()?, address, figures })
+            .map_err(|_| "expected the arguments default|fastest|locking COUNT FIGURES ADDRESS")?;
+        let locking = setting == "locking";
+        Ok(Self { fastest: locking || setting == "fastest", locking, count: count.parse()?, address, figures })
     }
 
     pub fn wants(&self, figure: &str) -> bool {
@@ -89,6 +94,31 @@ impl Figure {
 /// Fails unless a count is the expected one.
 pub fn expect(what: &str, found: usize, expected: usize) -> Outcome<()> {
     if found == expected { Ok(()) } else { Err(format!("{what}: found {found}, expected {expected}").into()) }
+}
+
+/// Submits 500 jobs a call from four callers.
+pub async fn bulk<F>(count: usize, submit: impl Fn(Vec<Payload>) -> F + Clone + Send + 'static) -> Outcome<Figure>
+where
+    F: Future<Output = Outcome<()>> + Send,
+{
+    let mut shares = vec![Vec::new(); BULK_CALLERS];
+    for (call, first) in (0..count).step_by(BULK).enumerate() {
+        let payloads: Vec<_> = (first..count.min(first + BULK)).map(|_| Payload::random()).collect();
+        shares[call % BULK_CALLERS].push(payloads);
+    }
+
+    let began = Instant::now();
+    let callers = shares.into_iter().map(|share| {
+        let submit = submit.clone();
+        tokio::spawn(async move {
+            for payloads in share {
+                submit(payloads).await?;
+            }
+            Outcome::Ok(())
+        })
+    });
+    try_join_all(callers).await?.into_iter().collect::<Outcome<()>>()?;
+    Ok(Figure::since(began, count))
 }
 
 /// Makes calls from several callers, each with one open at a time. No call starts after `time`.

@@ -8,7 +8,6 @@ use apalis::prelude::{TaskSink, WorkerBuilder, WorkerError};
 use apalis_redis::{ConnectionManager, RedisStorage};
 use apalis_sqlite::SqliteStorage;
 use futures::FutureExt;
-use futures::future::try_join_all;
 use measure::{Args, Figure, Outcome, Payload, expect, warm_calls};
 use redis::AsyncTypedCommands;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteJournalMode, SqlitePool, SqlitePoolOptions, SqliteSynchronous};
@@ -17,8 +16,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
-const BULK: usize = 500;
-const BULK_CALLERS: usize = 4;
 const CUT_OFF: Duration = Duration::from_secs(3);
 
 /// The jobs that a worker of the fastest setting fetches at once.
@@ -71,14 +68,14 @@ impl Store {
             Self::Valkey(connection) => {
                 let mut config = apalis_redis::Config::default().queue(name);
                 if args.fastest {
-                    config = config.batch_size(BATCH).lock_tasks(false).emit_events(false);
+                    config = config.batch_size(BATCH).lock_tasks(args.locking).emit_events(args.locking);
                 }
                 Queue::Valkey(RedisStorage::new(connection.clone()).with_config(config))
             }
             Self::Sqlite(pool) => {
                 let mut config = apalis_sqlite::Config::default().queue(name);
                 if args.fastest {
-                    config = config.batch_size(BATCH).lock_tasks(false);
+                    config = config.batch_size(BATCH).lock_tasks(args.locking);
                 }
                 Queue::Sqlite(SqliteStorage::new(pool).with_config(config))
             }
@@ -115,10 +112,10 @@ impl Queue {
         }
     }
 
-    async fn push_bulk(&mut self, payloads: Vec<Payload>) -> Outcome<()> {
+    async fn push_bulk(self, payloads: Vec<Payload>) -> Outcome<()> {
         match self {
-            Self::Valkey(storage) => Ok(storage.push_bulk(payloads).await?),
-            Self::Sqlite(storage) => Ok(storage.push_bulk(payloads).await?),
+            Self::Valkey(mut storage) => Ok(storage.push_bulk(payloads).await?),
+            Self::Sqlite(mut storage) => Ok(storage.push_bulk(payloads).await?),
         }
     }
 
@@ -136,26 +133,9 @@ impl Queue {
     }
 }
 
-/// Submits 500 jobs a call from four callers.
 async fn bulk(queue: &Queue, count: usize) -> Outcome<Figure> {
-    let mut shares = vec![Vec::new(); BULK_CALLERS];
-    for (call, first) in (0..count).step_by(BULK).enumerate() {
-        let payloads: Vec<_> = (first..count.min(first + BULK)).map(|_| Payload::random()).collect();
-        shares[call % BULK_CALLERS].push(payloads);
-    }
-
-    let began = Instant::now();
-    let callers = shares.into_iter().map(|share| {
-        let mut queue = queue.clone();
-        tokio::spawn(async move {
-            for payloads in share {
-                queue.push_bulk(payloads).await?;
-            }
-            Outcome::Ok(())
-        })
-    });
-    try_join_all(callers).await?.into_iter().collect::<Outcome<()>>()?;
-    Ok(Figure::since(began, count))
+    let queue = queue.clone();
+    measure::bulk(count, move |payloads| queue.clone().push_bulk(payloads)).await
 }
 
 /// Submits a backlog to a new queue, and measures from the start of a worker until its last result is stored.
