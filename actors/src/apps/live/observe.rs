@@ -1,8 +1,7 @@
 //! Shows what a node's live actors are doing: to the metrics, the log and operators.
 //!
 //! A live actor runs one call at a time, so a call that hangs blocks all its other messages. A watchdog task looks for
-//! such calls and reports them. It also shrinks empty mailboxes, and sends a tick once a second for the timeouts in
-//! `ticks.rs`.
+//! such calls and reports them. It also sends a tick once a second for the timeouts in `ticks.rs`.
 
 use super::mailbox::{Mailbox, Status};
 use super::ticks::{TICK, Ticker};
@@ -44,7 +43,6 @@ pub(super) fn start_watchdog(engine: &EngineHandle, ticker: Ticker) {
             let now = clock.monotonic();
             for mailbox in mailboxes {
                 log_if_hung(&mailbox, now);
-                mailbox.shrink();
                 tokio::task::coop::consume_budget().await;
             }
         }

@@ -4,14 +4,13 @@
 //! the mailbox, and the key's next mailbox waits until it is empty. So messages keep their order across instances.
 //!
 //! An address has one request under way at a time. A request to another node also carries the messages that wait behind
-//! its first, the *followers*. That node accepts them in order, and stops at the first that it cannot take at once. So a
-//! busy sender needs few round trips, and a message that must be retried is never overtaken.
+//! its first (`delivery/followers.rs`).
 
-use super::delivery::Mode;
+use super::delivery::{FollowerLimit, Mode, encode_followers};
 use super::envelope::MessagePermit;
 use super::errors::{full, has_not_run};
 use super::mailbox::Mailbox;
-use super::payload::{LARGE_BYTES, Message, unpack};
+use super::payload::Message;
 use super::scope::{self, Code};
 use super::target::Target;
 use crate::cluster::protocol::MethodCall;
@@ -29,10 +28,6 @@ use tracing::{Instrument, Span};
 
 /// The timeout of a message. `Target::send` starts no try in its last 3 seconds, so the retries last for 30.
 const TIMEOUT: Duration = Duration::from_secs(33);
-
-/// The most followers in one request, and the bytes after which it takes no more.
-const FOLLOWERS_MAX: usize = 256;
-const FOLLOWER_BYTES: usize = 256 << 10;
 
 /// The unfinished messages of one key.
 #[derive(Default)]
@@ -141,23 +136,12 @@ impl Outbox {
         queue.letters.pop_front()
     }
 
-    /// Takes up to `max` of the next messages to an address, and encodes them. It stops at one that has no encoding.
+    /// Takes up to `max` of the next messages to an address, and encodes them as followers.
     fn take_followers(&self, to: &Target, max: usize) -> (Vec<Letter>, Vec<MethodCall>) {
-        let (mut letters, mut calls, mut bytes) = (Vec::new(), Vec::new(), 0);
-        let next = || self.state.lock().queues.get_mut(to)?.letters.pop_front();
-        while letters.len() < max
-            && bytes < FOLLOWER_BYTES
-            && let Some(letter) = next()
-        {
-            // A large message goes alone, so that it cannot make the request too large for the others.
-            let Ok(call) = letter.span.in_scope(|| letter.message.encode_within(LARGE_BYTES)) else {
-                self.put_back(to, vec![letter]);
-                break;
-            };
-            bytes += call.argument.len();
-            calls.push(call);
-            letters.push(letter);
-        }
+        let take = |queue: &mut Queue| queue.letters.drain(..max.min(queue.letters.len())).collect();
+        let mut letters: Vec<_> = self.state.lock().queues.get_mut(to).map_or_default(take);
+        let calls = encode_followers(letters.iter().map(|letter| (letter.span.clone(), &letter.message)));
+        self.put_back(to, letters.split_off(calls.len()));
         (letters, calls)
     }
 
@@ -217,25 +201,23 @@ async fn deliver(engine: &EngineHandle, mailbox: &Mailbox, first: Letter) {
     let mut next = Some(first);
     let mut delivered_at = Duration::ZERO;
     let mut is_failing = false;
-    let mut followers_max = FOLLOWERS_MAX;
+    let mut limit = FollowerLimit::new();
     while let Some(Letter { message, span, queued_at, permit, ticket }) = next {
         let to = &ticket.to;
         // After a failure, this message may be close to its timeout, which must not take later ones with it.
         let may_lead = !is_failing && engine.router.peer_of(partition).is_some();
-        let (mut followers, calls) = outbox.take_followers(to, if may_lead { followers_max } else { 0 });
+        let (mut followers, calls) = outbox.take_followers(to, if may_lead { limit.0 } else { 0 });
 
         // The timeout starts again after each successful delivery, so a receiver that is only slow loses nothing.
         let began = queued_at.max(delivered_at);
         let sent = to.send(engine, &mut Some(message), &calls, Mode::Outbox, began, TIMEOUT).instrument(span).await;
-        let accepted = sent.and_then(|answer| answer.map_or(Ok(0), unpack::<usize>));
+        let accepted = sent.and_then(|answer| limit.note_answer(calls.len(), answer));
 
         match &accepted {
             Ok(accepted) => {
                 delivered_at = engine.env.clock.monotonic();
                 permit.settle();
                 followers.drain(..*accepted).for_each(|letter| letter.permit.settle());
-                // Followers that a slow receiver does not take are encoded again, so send it fewer.
-                followers_max = if followers.is_empty() { followers_max * 2 + 1 } else { *accepted }.min(FOLLOWERS_MAX);
             }
             Err(error) => {
                 // The followers may have arrived only if their leader may have, and are then never sent again.

@@ -329,12 +329,9 @@ async fn a_relay_sends_at_most_256_entries_in_one_message() {
 struct Stuck;
 
 impl Definition for Stuck {
-    fn prepare(&self, _: &mut Message) -> EngineResult<()> {
-        Ok(())
-    }
-
-    fn has_pure_methods(&self) -> bool {
-        false
+    fn signatures(&self) -> Box<[live::Signature]> {
+        let convert = live::convert::<u32>;
+        [live::Signature { name: "add".into(), convert, may_reply_late: false, is_pure: false }].into()
     }
 
     fn read_json(&self, method: &str, _: &[u8]) -> EngineResult<(Message, live::ToJson)> {
@@ -349,11 +346,11 @@ impl Definition for Stuck {
 struct StuckInstance(Inputs);
 
 impl Instance for StuckInstance {
-    fn call(&mut self, _: Message) -> BoxFuture<'_, Reply> {
+    fn call(&mut self, _: usize, _: live::Payload) -> BoxFuture<'_, Reply> {
         pending().boxed()
     }
 
-    fn call_pure(&mut self, _: Message) -> Result<live::Payload, HookError> {
+    fn call_pure(&mut self, _: usize, _: live::Payload) -> Result<live::Payload, HookError> {
         unreachable!("it has no pure method")
     }
 
@@ -374,7 +371,7 @@ async fn a_forwarded_tell_that_is_rejected_lets_later_ones_pass_and_is_sent_agai
     for partition in cluster.partitions.flows() {
         let is_in_it = |key: &String| live::partition_of(&cluster.engine(0), "stuck", key) == partition;
         let key = (0..1000).map(|key| key.to_string()).find(is_in_it).unwrap();
-        let address = Route::new(cluster.engine(0).into(), "stuck".into(), key);
+        let address = Route::new(&cluster.engine(0).into(), "stuck", &key);
         for item in 0..4_u32 {
             cluster.time(address.tell(Message::call("add".into(), Box::new(item)))).await.0.unwrap();
         }

@@ -6,6 +6,7 @@
 //! A mailbox belongs to one [ownership term](crate::apps::ownership_term), and `supervisor.rs` has the task that runs
 //! its actor. An [ask](crate::apps::live) also carries a channel for its reply.
 
+use super::followers::post_followers;
 use super::json::deliver_json;
 use super::{ASK, Mode, Target, supervisor};
 use crate::apps::live::direct::post;
@@ -17,7 +18,7 @@ use crate::apps::live::mailbox::Mailbox;
 use crate::apps::live::payload::{LARGE_BYTES, Message, Payload};
 use crate::apps::live::{check_name, scope};
 use crate::apps::ownership_term::OwnershipTerm;
-use crate::cluster::protocol::{MethodCall, ToActor};
+use crate::cluster::protocol::ToActor;
 use crate::engine::EngineHandle;
 use crate::write::router::unserved;
 use bytes::Bytes;
@@ -265,7 +266,7 @@ pub(crate) async fn answer(engine: &EngineHandle, request: ToActor) -> EngineRes
         let Some(reply) = reply else { return Ok(None) };
         return target.encoded_reply(Some(encode_reply(engine, reply).await));
     }
-    wire::encode_value(&post_followers(engine, &target, request.followers)).map(Some)
+    wire::encode_value(&Box::pin(post_followers(engine, &target, request.followers, mode)).await).map(Some)
 }
 
 /// Encodes a reply. This runs in the task of the link, which a large one must not hold up.
@@ -275,15 +276,4 @@ async fn encode_reply(engine: &EngineHandle, reply: Payload) -> EngineResult<Byt
     }
     let large = engine.env.tasks.background().begin_apart(async move { reply.encode() }.boxed());
     Box::pin(large).await.unwrap_or(Err(EngineError::OutcomeUnknown { op: ASK }))
-}
-
-/// Queues a peer's tells in their order, up to the first that needs a wait or an error. Returns the number queued.
-fn post_followers(engine: &EngineHandle, target: &Target, followers: Vec<MethodCall>) -> usize {
-    let Some(mailbox) = engine.node.kinds.activity.find(&target.kind, &target.key) else { return 0 };
-    let is_queued = |call: MethodCall| {
-        let _span = leasehold_fleet::remote_call_span(call.trace.as_ref()).entered();
-        let mut message = Message::received(call);
-        mailbox.admits_directly(&mut message, engine.env.clock.coarse()) && post(&mailbox, message, None).is_ok()
-    };
-    followers.into_iter().map(is_queued).take_while(|is_queued| *is_queued).count()
 }

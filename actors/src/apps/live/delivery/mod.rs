@@ -8,12 +8,14 @@
 //! | File | Job |
 //! |---|---|
 //! | `local` | Puts a message into a mailbox on this node |
+//! | `followers` | Sends many tells to another node in one request |
 //! | `supervisor` | Runs the task of one key, and forwards its queue after a move |
 //! | `successor` | Asks the next owner whether it can run the queued messages |
 //! | `json` | Calls an exposed method for a caller that is no node |
 //! | `hold` | Stops an actor for an operator |
 //! | `upstream` | Carries the items of a subscription to the subscribing node |
 
+mod followers;
 mod hold;
 mod json;
 mod local;
@@ -21,6 +23,7 @@ mod successor;
 mod supervisor;
 mod upstream;
 
+pub(super) use followers::{FollowerLimit, encode_followers};
 pub(crate) use hold::stream_hold;
 pub use hold::{Hold, hold};
 pub use json::call_json;
@@ -46,6 +49,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use leasehold_contract::{EngineError, EngineResult};
 use parking_lot::Mutex;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -121,7 +125,7 @@ impl Target {
     /// Sends the queued tells of an epoch to the next owner, in their order.
     ///
     /// Their senders were told that they arrived, so they are retried for as long as this node runs. All but the one
-    /// being sent still count toward `messages_max`.
+    /// that leads a request still count toward `messages_max`.
     ///
     /// Returns the tells that the next owner cannot decode.
     ///
@@ -136,26 +140,36 @@ impl Target {
             let mut lost = 0;
             let mut failure = None;
             let mut rejected = Vec::new();
-            for Envelope { message, span, receipt } in tells {
+            let (mut tells, mut limit) = (VecDeque::from(tells), FollowerLimit::new());
+            while let Some(Envelope { message, span, receipt }) = tells.pop_front() {
+                // A round trip for each message would outlast the grace period of a shutdown.
+                let followers =
+                    encode_followers(tells.iter().take(limit.0).map(|tell| (tell.span.to_span(), &tell.message)));
+
                 // The next actor may be on this node too, where the message needs a second permit. Counting the message
                 // as outgoing keeps its first permit from using up `messages_max`.
                 let counters = receipt.permit.mailbox.kind.counters.clone();
                 counters.outgoing.fetch_add(1, Ordering::Relaxed);
                 let mut unsent = Some(message);
                 let began = engine.env.clock.monotonic();
-                let sent = self.send(engine, &mut unsent, &[], Mode::Forward(term.epoch), began, TIMEOUT_MAX);
+                let sent = self.send(engine, &mut unsent, &followers, Mode::Forward(term.epoch), began, TIMEOUT_MAX);
                 let sent = sent.instrument(span.to_span()).await;
                 counters.outgoing.fetch_sub(1, Ordering::Relaxed);
 
-                let Err(error) = sent else {
-                    receipt.permit.settle();
-                    continue;
+                let error = match sent.and_then(|answer| limit.note_answer(followers.len(), answer)) {
+                    Ok(accepted) => {
+                        receipt.permit.settle();
+                        tells.drain(..accepted).for_each(|tell| tell.receipt.permit.settle());
+                        continue;
+                    }
+                    Err(error) => error,
                 };
                 if let Some(message) = unsent.filter(|_| error.code() == "invalid_input") {
                     rejected.push(Envelope { message, span, receipt });
                     continue;
                 }
-                lost += 1;
+                // The followers may have arrived only if their leader may have, and are then never sent again.
+                lost += 1 + if has_not_run(&error) { 0 } else { tells.drain(..followers.len()).count() };
                 failure = Some(error);
             }
 

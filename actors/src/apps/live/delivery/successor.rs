@@ -16,8 +16,8 @@ use futures::future::try_join_all;
 use leasehold_contract::EngineResult;
 use std::sync::Arc;
 
-/// The number of messages that are checked at once.
-const CHECKS_MAX: usize = 16;
+/// The number of messages that are checked at once. A full mailbox then needs few round trips.
+const CHECKS_MAX: usize = 256;
 
 impl Target {
     /// Returns true if this node must run its queued messages itself, and no later actor can start meanwhile.

@@ -1,10 +1,14 @@
 //! Holds queued messages in their order, in a form that suits both a lone message and a burst.
 //!
-//! A lone message is stored in the mailbox itself, so it needs no allocation. Only a burst has a buffer.
+//! A lone message is stored in the mailbox itself, so it needs no allocation. Only a burst has a buffer, which is
+//! freed when the mailbox is empty again. The next burst, to whichever actor, then gets memory that is still in the cache.
 
 use crate::apps::live::envelope::Queued;
 use std::collections::VecDeque;
 use std::mem;
+
+/// The messages that a new buffer holds.
+const BUFFER_MIN: usize = 16;
 
 #[derive(Default)]
 #[repr(C)]
@@ -34,6 +38,9 @@ impl Envelopes {
         if self.is_empty() {
             self.first = Some(queued);
         } else {
+            if self.rest.capacity() == 0 {
+                self.rest.reserve(BUFFER_MIN);
+            }
             self.rest.push_back(queued);
         }
     }
@@ -41,6 +48,14 @@ impl Envelopes {
     #[inline]
     pub fn pop_front(&mut self) -> Option<Queued> {
         if self.first.is_some() { self.first.take() } else { self.rest.pop_front() }
+    }
+
+    /// Must be called only while there is no message.
+    #[inline]
+    pub fn free_buffer(&mut self) {
+        if self.rest.capacity() > 0 {
+            self.rest = VecDeque::new();
+        }
     }
 
     pub fn take_all(&mut self) -> impl Iterator<Item = Queued> + use<> {

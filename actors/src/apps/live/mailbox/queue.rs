@@ -121,7 +121,10 @@ impl Mailbox {
         incoming.is_awaited = incoming.envelopes.is_empty();
         let senders_max = if incoming.is_awaited { u32::MAX } else { 1 };
         self.pass_on_room(queue, &mut incoming, senders_max);
-        if !incoming.is_awaited {
+        if incoming.is_awaited {
+            queue.batch.free_buffer();
+            incoming.envelopes.free_buffer();
+        } else {
             mem::swap(&mut queue.batch, &mut incoming.envelopes);
         }
         self.is_closed()
@@ -211,15 +214,6 @@ impl Mailbox {
         self.stopped.notify_waiters();
         self.kind.activity.forget(self);
         envelopes.filter_map(|queued| queued.into_envelope(self).return_ask()).collect()
-    }
-
-    /// Frees the memory of an earlier backlog, if the mailbox is empty now.
-    pub fn shrink(&self) {
-        let mut queue = self.queue();
-        let mut incoming = self.incoming.lock();
-        if queue.batch.is_empty() && incoming.envelopes.is_empty() {
-            (queue.batch, incoming.envelopes) = Default::default();
-        }
     }
 }
 

@@ -23,13 +23,15 @@ const GRACE: Duration = Duration::from_secs(30);
 pub enum Message {
     /// Takes one second.
     Push(u32),
+    /// The same with a text, which it ignores.
+    Padded(u32, String),
     /// Waits some seconds, then tells a key to push that number.
     Relay(u32, String),
     Read,
     /// Panics unless it runs in these spans.
     ExpectSpans(Vec<String>),
 }
-use Message::{ExpectSpans, Push, Read, Relay};
+use Message::{ExpectSpans, Padded, Push, Read, Relay};
 
 pub const HANDLE: Method<List, Message, Vec<u32>> = Method::new("handle");
 
@@ -100,7 +102,7 @@ impl LiveActor for List {
 
 async fn handle(me: &mut Live<List>, message: Message) -> Result<Vec<u32>, HookError> {
     match message {
-        Push(item) => {
+        Push(item) | Padded(item, _) => {
             pass(SECOND).await;
             me.items.push(item);
         }
@@ -128,6 +130,13 @@ pub fn list(node: &Node, key: &str) -> LiveHandle<List> {
 pub async fn push(node: &Node, key: &str, items: std::ops::Range<u32>) {
     for item in items {
         list(node, key).tell(HANDLE, Push(item)).await.unwrap();
+    }
+}
+
+/// Like [`push`], with messages that are so large that each is forwarded in a request of its own.
+pub async fn push_large(node: &Node, key: &str, items: std::ops::Range<u32>) {
+    for item in items {
+        list(node, key).tell(HANDLE, Padded(item, "x".repeat(65 << 10))).await.unwrap();
     }
 }
 
@@ -205,7 +214,7 @@ async fn new_messages_stay_behind_forwarded_ones_through_two_moves_in_a_row() {
     let rig = Rig::start(3).await;
     Database::serve(&rig.nodes);
     let key = rig.nodes[0].live_key("list", "key");
-    push(&rig.nodes[0], &key, 0..30).await;
+    push_large(&rig.nodes[0], &key, 0..30).await;
     pass(SECOND / 2).await;
     // Forwarding takes six seconds, so the key moves again in the middle of it.
     for node in &rig.nodes[1..] {
@@ -220,6 +229,22 @@ async fn new_messages_stay_behind_forwarded_ones_through_two_moves_in_a_row() {
     rig.nodes[rig.runner("list", &key)].engine.leave_cluster(Duration::ZERO).await.unwrap_err();
     push(&rig.nodes[0], &key, 30..33).await;
     assert_eq!(read(&rig.nodes[0], &key).await, up_to(33));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_mailbox_moves_whole_and_in_order_within_the_grace_period_over_a_slow_network() {
+    let rig = Rig::start(2).await;
+    Database::serve(&rig.nodes);
+    let key = rig.nodes[0].live_key("list", "key");
+    push(&rig.nodes[0], &key, 0..500).await;
+    push_large(&rig.nodes[0], &key, 500..502).await;
+    push(&rig.nodes[0], &key, 502..1000).await;
+    // A round trip for each message would take 200 seconds.
+    rig.pipes.delay(&rig.nodes[0].address, &rig.nodes[1].address, 200);
+
+    shut_down(&rig.nodes[0]).await;
+    let items = list(&rig.nodes[1], &key).ask(HANDLE, Read).timeout(2000 * SECOND).await;
+    assert_eq!(items.unwrap(), up_to(1000));
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,7 +1,7 @@
 //! Keys that move to a node with older code.
 
 use crate::nodes::lifecycle::Message::{Push, Relay};
-use crate::nodes::lifecycle::{Database, HANDLE, SECOND, list, push, shut_down, up_to};
+use crate::nodes::lifecycle::{Database, HANDLE, SECOND, list, push, push_large, shut_down, up_to};
 use crate::nodes::rig::{PATIENCE, Rig, pass, until};
 use leasehold_sdk::live::{Live, LiveActor, LiveActorBuilder, LiveContext};
 use leasehold_sdk::{HookError, Method};
@@ -61,7 +61,7 @@ async fn a_key_does_not_move_on_to_a_node_without_its_kind_while_its_tells_are_b
     let mut rig = Rig::start(2).await;
     let database = Database::serve(&rig.nodes);
     let key = rig.nodes[0].live_key("list", "key");
-    push(&rig.nodes[0], &key, 0..30).await;
+    push_large(&rig.nodes[0], &key, 0..30).await;
     rig.pipes.delay(&rig.nodes[0].address, &rig.nodes[1].address, 200);
     rig.leave(0).await;
 
