@@ -61,6 +61,9 @@ async fn a_broken_connection_tells_written_calls_from_unwritten_ones() {
     pair.pipes.cut("a", "b");
     let half_written = pair.spawn("echo", pattern(8 << 20));
     settle().await;
+    // These fill the connection's buffer, which a large message never does.
+    let _others: Vec<_> = (0..100).map(|_| pair.spawn("echo", pattern(32 << 10))).collect();
+    settle().await;
     let unwritten = pair.spawn("echo", HELLO);
     settle().await;
 
