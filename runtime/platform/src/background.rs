@@ -95,7 +95,8 @@ impl Background {
         let core = shared.cores.clone().acquire_owned().await;
         let span = Span::current();
         let begin = move || {
-            let (_core, _span) = (core, span.enter());
+            let _core = core;
+            let _entered = span.enter();
             // The caller's task polls the work again in any case, which replaces this waker.
             (work.as_mut().poll(&mut Context::from_waker(Waker::noop())), work)
         };

@@ -17,7 +17,7 @@ pub(super) fn post(mailbox: &Mailbox, message: Message, reply_to: Option<ReplyCh
     if may_reply_late && later.is_none() {
         return Err(message);
     }
-    let Some(count) = MessageCount::take(&mailbox.kind) else { return Err(message) };
+    let Some(count) = MessageCount::take(mailbox) else { return Err(message) };
 
     let span = mailbox.target.message_span(if reply_to.is_some() { Mode::Ask } else { Mode::Tell });
     mailbox.push(Reserved { count, room: None, later }, message, span, reply_to)

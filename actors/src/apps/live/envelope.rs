@@ -8,7 +8,6 @@
 //! node or returned to its sender. A message that is dropped before that counts as lost.
 
 use super::chain::Chain;
-use super::kind::Kind;
 use super::mailbox::Mailbox;
 use super::payload::{Message, Payload};
 use leasehold_contract::{EngineError, EngineResult};
@@ -52,22 +51,23 @@ impl MessageSpan {
 }
 
 /// Counts a message toward `messages_max` until its mailbox has accepted it.
-pub(super) struct MessageCount<'a>(&'a Kind);
+pub(super) struct MessageCount<'a>(&'a Mailbox);
 
 impl<'a> MessageCount<'a> {
-    /// Returns `None` if the kind is at its limit.
+    /// Returns `None` if the mailbox's kind is at its limit.
     #[inline]
-    pub fn take(kind: &'a Kind) -> Option<Self> {
+    pub fn take(mailbox: &'a Mailbox) -> Option<Self> {
+        let kind = &mailbox.kind;
         let has_room = kind.counters.begin_message(kind.options.messages_max as u64);
         // The message is counted even at the limit, and dropping the value undoes that.
-        has_room.then_some(Self(kind))
+        has_room.then_some(Self(mailbox))
     }
 }
 
 impl Drop for MessageCount<'_> {
     fn drop(&mut self) {
-        self.0.counters.end_message();
-        self.0.activity.note_change();
+        self.0.kind.counters.end_message();
+        self.0.kind.activity.note_change();
     }
 }
 

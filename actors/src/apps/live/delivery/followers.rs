@@ -4,12 +4,8 @@
 //! trips, and a message that must be retried is never overtaken. An outbox sends its tells this way, and so does a
 //! previous owner that forwards its queue.
 
-use super::Mode;
-use crate::apps::live::direct::post;
 use crate::apps::live::payload::{LARGE_BYTES, Message, Payload, unpack};
-use crate::apps::live::target::Target;
 use crate::cluster::protocol::MethodCall;
-use crate::engine::EngineHandle;
 use leasehold_contract::EngineResult;
 use tracing::Span;
 
@@ -47,33 +43,4 @@ pub(in crate::apps::live) fn encode_followers<'a>(
         Some(call)
     };
     messages.map_while(encode).collect()
-}
-
-/// Queues a peer's followers, up to the first that needs a wait or an error. Returns the number queued.
-pub(super) async fn post_followers(
-    engine: &EngineHandle,
-    target: &Target,
-    followers: Vec<MethodCall>,
-    mode: Mode,
-) -> usize {
-    // While a previous owner forwards its queue, the mailbox admits nobody directly.
-    let is_forwarded = mode.forwarded_from().is_some();
-    let open = if is_forwarded { target.open_here(engine, mode, None).await.ok() } else { None };
-    let mailbox = match &open {
-        Some(open) => Some(open.mailbox.clone()),
-        None => engine.node.kinds.activity.find(&target.kind, &target.key).filter(|_| !is_forwarded),
-    };
-    let Some(mailbox) = mailbox else { return 0 };
-
-    let is_queued = |call: MethodCall| {
-        let _span = leasehold_fleet::remote_call_span(call.trace.as_ref()).entered();
-        let mut message = Message::received(call);
-        let is_admitted = if is_forwarded {
-            mailbox.kind.prepare(&mut message).is_ok()
-        } else {
-            mailbox.admits_directly(&mut message, engine.env.clock.coarse())
-        };
-        is_admitted && post(&mailbox, message, None).is_ok()
-    };
-    followers.into_iter().map(is_queued).take_while(|is_queued| *is_queued).count()
 }

@@ -6,7 +6,6 @@
 //! A mailbox belongs to one [ownership term](crate::apps::ownership_term), and `supervisor.rs` has the task that runs
 //! its actor. An [ask](crate::apps::live) also carries a channel for its reply.
 
-use super::followers::post_followers;
 use super::json::deliver_json;
 use super::{ASK, Mode, Target, supervisor};
 use crate::apps::live::direct::post;
@@ -18,7 +17,7 @@ use crate::apps::live::mailbox::Mailbox;
 use crate::apps::live::payload::{LARGE_BYTES, Message, Payload};
 use crate::apps::live::{check_name, scope};
 use crate::apps::ownership_term::OwnershipTerm;
-use crate::cluster::protocol::ToActor;
+use crate::cluster::protocol::{MethodCall, ToActor};
 use crate::engine::EngineHandle;
 use crate::write::router::unserved;
 use bytes::Bytes;
@@ -241,7 +240,7 @@ impl Open {
 }
 
 fn count_message(mailbox: &Mailbox) -> EngineResult<MessageCount<'_>> {
-    MessageCount::take(&mailbox.kind).ok_or_else(|| full("actor_messages", mailbox.kind.options.messages_max))
+    MessageCount::take(mailbox).ok_or_else(|| full("actor_messages", mailbox.kind.options.messages_max))
 }
 
 impl Drop for Open {
@@ -276,4 +275,28 @@ async fn encode_reply(engine: &EngineHandle, reply: Payload) -> EngineResult<Byt
     }
     let large = engine.env.tasks.background().begin_apart(async move { reply.encode() }.boxed());
     Box::pin(large).await.unwrap_or(Err(EngineError::OutcomeUnknown { op: ASK }))
+}
+
+/// Queues a peer's [followers](super::followers), up to the first that needs a wait or an error. Returns the number queued.
+async fn post_followers(engine: &EngineHandle, target: &Target, followers: Vec<MethodCall>, mode: Mode) -> usize {
+    // While a previous owner forwards its queue, the mailbox admits nobody directly.
+    let is_forwarded = mode.forwarded_from().is_some();
+    let open = if is_forwarded { target.open_here(engine, mode, None).await.ok() } else { None };
+    let mailbox = match &open {
+        Some(open) => Some(open.mailbox.clone()),
+        None => engine.node.kinds.activity.find(&target.kind, &target.key).filter(|_| !is_forwarded),
+    };
+    let Some(mailbox) = mailbox else { return 0 };
+
+    let is_queued = |call: MethodCall| {
+        let _span = leasehold_fleet::remote_call_span(call.trace.as_ref()).entered();
+        let mut message = Message::received(call);
+        let is_admitted = if is_forwarded {
+            mailbox.kind.prepare(&mut message).is_ok()
+        } else {
+            mailbox.admits_directly(&mut message, engine.env.clock.coarse())
+        };
+        is_admitted && post(&mailbox, message, None).is_ok()
+    };
+    followers.into_iter().map(is_queued).take_while(|is_queued| *is_queued).count()
 }
