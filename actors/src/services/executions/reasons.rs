@@ -4,7 +4,6 @@ use crate::engine::EngineHandle;
 use leasehold_contract::EngineResult;
 use leasehold_core::command::MAX_RECLAIMS_EXCEEDED;
 use leasehold_core::envelope::readable;
-use leasehold_core::explain::is_waitpoint_detail;
 use leasehold_core::flow::{NAMES_SHOWN, SlotState, name_list};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::flow::{FlowKey, InEdge, Member};
@@ -37,9 +36,6 @@ fn own_reason(execution: &Execution) -> Option<String> {
         )),
         PublicState::Failed | PublicState::Expired => execution.failure_reason.clone(),
         PublicState::Cancelled => execution.cancellation_reason.clone(),
-        PublicState::Suspended if execution.blocking_detail.as_deref().is_some_and(is_waitpoint_detail) => {
-            Some(execution.vector().blocking_reason().as_str().replace('_', " "))
-        }
         _ if execution.vector().blocking_reason() == BlockingReason::PausedByOperator => {
             blocking_detail(execution).filter(|reason| !reason.is_empty()).or_else(|| Some("held".to_owned()))
         }

@@ -46,6 +46,9 @@ struct ToActor {
     call: MethodCall,
     is_ask: bool,
     forwarded_from: u64,
+    /// This peer accepts none of them.
+    #[serde(default)]
+    followers: Vec<MethodCall>,
 }
 
 #[derive(Serialize, Deserialize)]

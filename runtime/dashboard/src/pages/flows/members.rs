@@ -4,6 +4,7 @@ use super::read::Flow;
 use crate::prelude::*;
 use leasehold_contract::FlowMember;
 use leasehold_core::envelope::readable;
+use leasehold_core::explain::is_waitpoint_detail;
 use leasehold_core::flow::EdgeGroupPolicy;
 use leasehold_core::state::PublicState;
 
@@ -66,8 +67,8 @@ pub(super) fn list(cx: &Cx, flow: &Flow) -> Html {
                     a href=(cx.links.execution(member.execution_id)) title=(name(member)) { (name(member)) }
                 }
                 td.extra.soft { (member.execution_kind) }
-                td.clip.soft title=[member.reason.as_deref().map(readable)] {
-                    (member.reason.as_deref().map_or(look(member.public_state).2, readable))
+                td.clip.soft title=[reason(member)] {
+                    (reason(member).as_deref().unwrap_or(look(member.public_state).2))
                 }
                 td {
                     a.plain href={ (cx.here.clone().with("member", member.execution_id.plain())) "#panel" }
@@ -136,9 +137,16 @@ pub(super) fn chosen(cx: &Cx, flow: &Flow) -> Html {
                 }
                 dt { "Execution" } dd { a.link href=(cx.links.execution(id)) { "Show its timeline" } }
             }
-            @if let Some(reason) = &member.reason {
-                pre.error.idle[rank(member) > 0] tabindex="0" { (readable(reason)) }
+            @if let Some(reason) = reason(member) {
+                pre.error.idle[rank(member) > 0] tabindex="0" { (reason) }
             }
         }
     }
+}
+
+/// Returns a member's reason as people read it. That of a suspension ends with the code of what it waits for.
+pub(super) fn reason(member: &FlowMember) -> Option<String> {
+    let reason = member.reason.as_deref()?;
+    let awaited = reason.rsplit_once(" awaiting ").filter(|_| is_waitpoint_detail(reason));
+    Some(awaited.map_or_else(|| readable(reason).to_owned(), |(_, code)| code.replace('_', " ")))
 }

@@ -5,7 +5,6 @@ use super::{flow_look, members, picture};
 use crate::prelude::*;
 use axum::http::StatusCode;
 use leasehold_contract::FlowSnapshot;
-use leasehold_core::envelope::readable;
 use leasehold_core::flow::PublicFlowState;
 use leasehold_core::state::PublicState;
 
@@ -88,7 +87,7 @@ fn verdict(cx: &Cx, flow: &Flow) -> Html {
                             a.link href=(cx.links.execution(member.execution_id)) {
                                 (members::name(member))
                             }
-                            @if let Some(reason) = &member.reason { " " code.error { (readable(reason)) } }
+                            @if let Some(reason) = members::reason(member) { " " code.error { (reason) } }
                         }
                     }
                 }
