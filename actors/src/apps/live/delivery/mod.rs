@@ -142,7 +142,7 @@ impl Target {
             let mut rejected = Vec::new();
             let (mut tells, mut limit) = (VecDeque::from(tells), FollowerLimit::new());
             while let Some(Envelope { message, span, receipt }) = tells.pop_front() {
-                // A round trip for each message would outlast the grace period of a shutdown.
+                // A round trip for each message could take longer than the grace period of a shutdown.
                 let followers =
                     encode_followers(tells.iter().take(limit.0).map(|tell| (tell.span.to_span(), &tell.message)));
 
