@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 
 /// Queues a message that the mailbox [admits directly](Mailbox::admits_directly), and returns the number
 /// of its incoming messages. Returns the message instead if it needs a wait or an error.
-#[inline]
+#[inline(always)]
 pub(super) fn post(mailbox: &Mailbox, message: Message, reply_to: Option<ReplyChannel>) -> Result<usize, Message> {
     let may_reply_late = mailbox.kind.method_of(&message).may_reply_late;
     let later = may_reply_late.then(|| mailbox.later_room.try_acquire().ok()).flatten();

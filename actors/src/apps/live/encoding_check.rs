@@ -15,15 +15,21 @@ pub fn enable_encoding_checks(engine: &EngineHandle) {
 /// On a test node, warns if a value could not travel between nodes.
 ///
 /// It only warns, because a program with one node may send values that have no encoding, such as channels.
+#[inline]
 pub fn check_encoding<T: Serialize>(
     engine: &EngineHandle,
     kind: &str,
     value: &T,
     decode: fn(&[u8]) -> EngineResult<T>,
 ) {
-    if engine.node.kinds.checks_encoding.load(Ordering::Relaxed)
-        && let Err(error) = wire::encode_value(value).and_then(|bytes| decode(&bytes))
-    {
+    if engine.node.kinds.checks_encoding.load(Ordering::Relaxed) {
+        try_encoding(kind, value, decode);
+    }
+}
+
+#[cold]
+fn try_encoding<T: Serialize>(kind: &str, value: &T, decode: fn(&[u8]) -> EngineResult<T>) {
+    if let Err(error) = wire::encode_value(value).and_then(|bytes| decode(&bytes)) {
         warn_of_encoding(kind, type_name::<T>(), &error);
     }
 }

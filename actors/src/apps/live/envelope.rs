@@ -10,7 +10,7 @@
 use super::chain::Chain;
 use super::mailbox::Mailbox;
 use super::payload::{Message, Payload};
-use leasehold_contract::{EngineError, EngineResult};
+use leasehold_contract::EngineError;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::{SemaphorePermit, oneshot};
@@ -110,7 +110,9 @@ impl Queued {
     pub fn into_envelope(self, mailbox: &Arc<Mailbox>) -> Envelope {
         let Self { argument, method: index, chain, span, reply_to } = self;
         let message = Message { method: mailbox.kind.methods[index].name.clone(), argument, index, chain };
-        Envelope { message, span, receipt: Receipt::of_queued(mailbox, index, reply_to) }
+        let mut receipt = Receipt::blank(mailbox);
+        receipt.take_over(index, reply_to);
+        Envelope { message, span, receipt }
     }
 }
 
@@ -132,7 +134,7 @@ impl Envelope {
 
     /// Sends an ask back to its caller, who looks for the next owner. A tell has no caller, so it is returned as
     /// `Some`.
-    pub fn return_ask(self) -> Option<Self> {
+    pub fn return_ask(mut self) -> Option<Self> {
         if self.receipt.reply_to.is_none() {
             return Some(self);
         }
@@ -142,6 +144,8 @@ impl Envelope {
 }
 
 /// The reply channel of a message, and the permit that counts it among the messages of its kind.
+///
+/// An actor uses one receipt for all its messages, so that they need no new reference to the mailbox.
 pub(super) struct Receipt {
     /// `None` for a tell.
     pub reply_to: Option<ReplyChannel>,
@@ -151,14 +155,20 @@ pub(super) struct Receipt {
 }
 
 impl Receipt {
-    /// Takes over the capacity that was [`Reserved`] for a message, which has just left this mailbox.
+    /// Returns a receipt that stands for no message.
+    pub fn blank(mailbox: &Arc<Mailbox>) -> Self {
+        Self { reply_to: None, permit: MessagePermit::uncounted(mailbox.clone()), later: None }
+    }
+
+    /// Fills a blank receipt with the capacity that was [`Reserved`] for a message, which has just left the mailbox.
     #[inline]
-    pub fn of_queued(mailbox: &Arc<Mailbox>, method: usize, reply_to: Option<ReplyChannel>) -> Self {
-        let may_reply_late = mailbox.kind.methods[method].may_reply_late;
-        Self {
-            reply_to,
-            permit: MessagePermit { mailbox: mailbox.clone(), count: Count::Pending, is_owed: true },
-            later: may_reply_late.then(|| LaterSlot { mailbox: mailbox.clone(), tick: None }),
+    pub fn take_over(&mut self, method: usize, reply_to: Option<ReplyChannel>) {
+        self.reply_to = reply_to;
+        self.permit.count = Count::Pending;
+        self.permit.is_owed = true;
+        let mailbox = &self.permit.mailbox;
+        if mailbox.kind.methods[method].may_reply_late {
+            self.later = Some(LaterSlot { mailbox: mailbox.clone(), tick: None });
         }
     }
 
@@ -168,13 +178,16 @@ impl Receipt {
         self.reply_to.as_ref().is_some_and(oneshot::Sender::is_closed)
     }
 
-    /// Settles the message, and sends the outcome to its asker, if it has one.
+    /// Settles the message, and sends the outcome to its asker, if it has one. The receipt is then blank.
     #[inline]
-    pub fn respond(self, outcome: EngineResult<Delivery>) {
+    pub fn respond(&mut self, outcome: Outcome) {
         // Release the permit first, because the caller may need it for its next message.
-        self.permit.settle();
-        drop(self.later);
-        drop(self.reply_to.map(|reply_to| reply_to.send(outcome.map_err(Box::new))));
+        self.permit.is_owed = false;
+        self.permit.release();
+        self.later = None;
+        if let Some(reply_to) = self.reply_to.take() {
+            drop(reply_to.send(outcome));
+        }
     }
 }
 
@@ -269,26 +282,32 @@ impl MessagePermit {
         self.count = Count::Late;
         kind.activity.note_change();
     }
-}
 
-impl Drop for MessagePermit {
+    /// Lowers the counter that this permit has raised.
     #[inline]
-    fn drop(&mut self) {
+    fn release(&mut self) {
         let kind = &self.mailbox.kind;
-        // A shutdown reads both numbers under this lock, and must count the message exactly once.
-        let state = self.is_owed.then(|| kind.activity.lock());
-        match self.count {
-            Count::None => {}
+        match std::mem::replace(&mut self.count, Count::None) {
             Count::Pending => kind.counters.end_message(),
+            Count::None => {}
             Count::Outgoing => {
                 kind.counters.end_message();
                 kind.counters.outgoing.fetch_sub(1, Ordering::Relaxed);
             }
             Count::Late => drop(kind.counters.late.fetch_sub(1, Ordering::SeqCst)),
         }
-        if let Some(mut state) = state {
+        kind.activity.note_change();
+    }
+}
+
+impl Drop for MessagePermit {
+    fn drop(&mut self) {
+        // A shutdown reads both numbers under this lock, and must count the message exactly once.
+        let activity = self.is_owed.then(|| self.mailbox.kind.activity.clone());
+        let mut state = activity.as_ref().map(|activity| activity.lock());
+        self.release();
+        if let Some(state) = &mut state {
             state.dropped += 1;
         }
-        kind.activity.note_change();
     }
 }

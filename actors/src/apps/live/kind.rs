@@ -52,12 +52,12 @@ impl Kind {
     }
 
     /// Finds the method of a message and converts its argument, or returns the reason why this node cannot run it.
-    #[inline]
+    #[inline(always)]
     pub fn prepare(&self, message: &mut Message) -> EngineResult<()> {
-        // Both names are usually the same constant.
+        // Both names are usually the same constant, which saves comparing their letters.
         let name: &str = &message.method;
-        let is_called = |known: &Signature| std::ptr::eq::<str>(known.name.as_ref(), name) || known.name == name;
-        let index = self.methods.iter().position(is_called);
+        let index = self.methods.iter().position(|known| std::ptr::eq::<str>(known.name.as_ref(), name));
+        let index = index.or_else(|| self.methods.iter().position(|known| known.name == name));
         message.index = index.ok_or_else(|| lacks_method(&self.name, &message.method, "method"))?;
         (self.method_of(message).convert)(&mut message.argument).map_err(|error| unreadable(&self.name, &error))
     }

@@ -29,6 +29,8 @@
 //! The next owner waits for those messages and for the stop hook (`handover.rs`). If it cannot read the messages, the
 //! old owner runs them under its old epoch, and the next actor waits for that too.
 
+#![expect(clippy::inline_always, reason = "a call copies the message, which costs more than most of these functions")]
+
 mod activity;
 mod asking;
 mod chain;

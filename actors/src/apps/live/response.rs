@@ -45,9 +45,9 @@ impl Response {
 
     #[inline]
     pub fn send(self, engine: &Arc<EngineHandle>, mailbox: &Arc<Mailbox>) {
-        let Self { method, reply, span, receipt, last_tell } = self;
+        let Self { method, reply, span, mut receipt, last_tell } = self;
         match reply {
-            Reply::Now(result) => respond(mailbox, method, result, receipt),
+            Reply::Now(result) => respond(mailbox, method, result, &mut receipt),
             Reply::Later(late) => {
                 let LateReply { result, is_cancellable } = *late;
                 let result =
@@ -65,13 +65,13 @@ pub(super) fn guarded<T>(span: Span, work: impl Future<Output = T>) -> impl Futu
 }
 
 /// Passes a method's result to its asker. Without an asker, an error is logged.
-#[inline]
-pub(super) fn respond(mailbox: &Mailbox, method: usize, result: Result<Payload, HookError>, receipt: Receipt) {
+#[inline(always)]
+pub(super) fn respond(mailbox: &Mailbox, method: usize, result: Result<Payload, HookError>, receipt: &mut Receipt) {
     let outcome = result.map(|reply| Delivery::Done(Some(reply))).map_err(|error| {
         if receipt.reply_to.is_none() || receipt.is_abandoned() {
             log_unawaited(mailbox, &mailbox.kind.methods[method].name, &error);
         }
-        method_failed(&error)
+        Box::new(method_failed(&error))
     });
     receipt.respond(outcome);
 }
@@ -120,11 +120,11 @@ fn reply_later(
         match result {
             Ok(result) => {
                 mailbox.kind.count(Metric::LiveCalls, if result.is_ok() { "ok" } else { "error" });
-                respond(&mailbox, method, result, receipt);
+                respond(&mailbox, method, result, &mut receipt);
             }
             Err(panic) => {
                 mailbox.kind.count(Metric::LiveCalls, "panic");
-                receipt.respond(Err(report_panic(&owner, &mailbox, &panic)));
+                receipt.respond(Err(report_panic(&owner, &mailbox, &panic).into()));
             }
         }
     };

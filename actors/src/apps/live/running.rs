@@ -20,10 +20,10 @@ use super::payload::{Message, Payload};
 use super::reply::Reply;
 use super::response::{Response, log_unawaited, respond};
 use super::sources::Input;
-use crate::engine::EngineHandle;
+use super::ticks::Timeout;
 use crate::shared::meters::table::Metric;
 use futures::FutureExt;
-use futures::future::{BoxFuture, Either};
+use futures::future::BoxFuture;
 use leasehold_backend::{Clock, Sleep};
 use leasehold_fleet::panic_message;
 use std::future::poll_fn;
@@ -70,8 +70,8 @@ impl Work {
 
 /// The calls that an actor runs without a pause.
 struct Turn {
-    /// The coarse time of its first call.
-    began: Duration,
+    /// The coarse time after which it is over.
+    ends_at: Duration,
     /// The exact time when it was first read.
     timed_from: Option<Duration>,
     /// The number of times that the actor has looked for work.
@@ -124,10 +124,11 @@ impl Running {
     /// The caller must then wait for [`Self::poll_take_back`].
     ///
     /// The caller must wake the task when the ownership term ends, and in each phase of a shutdown.
-    pub async fn serve(&mut self, engine: &Arc<EngineHandle>, mailbox: &Arc<Mailbox>) -> Served {
-        let clock = &*engine.env.clock;
+    pub async fn serve(&mut self, mailbox: &Arc<Mailbox>) -> Served {
+        let clock = &*mailbox.engine.env.clock;
         // The coarse time. The end of one call is also the beginning of the next, which saves reading the clock.
         let (mut now, mut is_current) = (Duration::ZERO, false);
+        let mut receipt = Receipt::blank(mailbox);
         loop {
             let next = poll_fn(|context| {
                 if self.instance.is_none()
@@ -140,27 +141,21 @@ impl Running {
                 }
                 self.poll_work(context, clock, mailbox, now)
             });
-            let (method, argument, span, receipt) = match next.await {
+            let (method, argument, span) = match next.await {
                 Work::Message => {
                     let Queued { method, argument, span, reply_to, .. } = self.taken.take().expect("`pop` has set it");
-                    (method, argument, span, Receipt::of_queued(mailbox, method, reply_to))
+                    receipt.take_over(method, reply_to);
+                    (method, argument, span)
                 }
                 Work::Input(input) => {
-                    let (message, receipt) = *input;
-                    (message.index, message.argument, MessageSpan::new(mailbox.target.span(None)), receipt)
+                    let (message, own) = *input;
+                    receipt = own;
+                    (message.index, message.argument, MessageSpan::new(mailbox.target.span(None)))
                 }
                 Work::End(served) => return *served,
             };
 
-            let call = run(self.instance(), mailbox, method, argument, &span);
-            // A test clock jumps ahead while methods run, so it must not enforce the timeout.
-            let call = match mailbox.kind.options.method_timeout.filter(|_| !clock.skips()) {
-                None => Either::Left(call),
-                Some(timeout) => {
-                    Either::Right(Box::pin(within(engine, &mailbox.kind.methods[method].name, timeout, call)))
-                }
-            };
-            let reply = match call.await {
+            let reply = match run(self.instance(), mailbox, method, argument, &span, now).await {
                 Ok(reply) => reply,
                 Err(panic) => return panicked(mailbox, panic, receipt),
             };
@@ -170,8 +165,11 @@ impl Running {
             self.has_worked = true;
             let inputs = self.instance().inputs();
             match end_call(inputs, mailbox, reply, now.saturating_sub(began)) {
-                Reply::Now(result) if !inputs.has_state() => respond(mailbox, method, result, receipt),
-                reply => inputs.emit(Effect::Response(Response::new(mailbox, method, reply, span, receipt))),
+                Reply::Now(result) if !inputs.has_state() => respond(mailbox, method, result, &mut receipt),
+                reply => {
+                    let receipt = std::mem::replace(&mut receipt, Receipt::blank(mailbox));
+                    inputs.emit(Effect::Response(Response::new(mailbox, method, reply, span, receipt)));
+                }
             }
             if inputs.wants_stop {
                 return Served::Stop(StopReason::Requested);
@@ -210,11 +208,6 @@ impl Running {
         let readiness = inputs.commits.as_ref().map_or(Readiness::Ready, |commits| commits.readiness());
         let has_sources = inputs.sources().is_some();
 
-        // Only timers, and an alarm that may have rung, need the exact time.
-        let is_alarm_far = self.alarm.as_ref().is_none_or(|(at, _)| coarse + FAR < *at);
-        let now = if is_alarm_far && !has_sources { coarse } else { clock.monotonic() };
-        let mut active_at = *self.active_at.get_or_insert(now);
-
         // Stop after a failed write, a move, the end of a shutdown's grace period or an operator's request.
         let fault = (readiness == Readiness::Faulted).then_some(StopReason::WriteRefused);
         if let Some(reason) = fault.or_else(|| mailbox.interruption()) {
@@ -235,7 +228,7 @@ impl Running {
         let is_inputs_turn = std::mem::take(&mut self.is_inputs_turn);
         if takes_inputs
             && is_inputs_turn
-            && let Some(work) = self.poll_input(context, mailbox, now)
+            && let Some(work) = self.poll_input(context, mailbox, clock.monotonic())
         {
             return Poll::Ready(work);
         }
@@ -252,17 +245,19 @@ impl Running {
                 return Poll::Ready(Work::stop(reason));
             }
             Popped::Empty { is_kept, was_released, .. } => {
-                if was_released {
-                    active_at = *self.active_at.insert(now);
-                }
+                self.active_at.take_if(|_| was_released);
                 (false, is_kept)
             }
             // A message is waiting for a write or for the ownership term, so the actor is not idle.
             Popped::Blocked => (true, true),
         };
 
+        // Only timers, and an alarm that may have rung, need the exact time.
+        let is_alarm_far = self.alarm.as_ref().is_none_or(|(at, _)| coarse + FAR < *at);
+        let now = if is_alarm_far && !has_sources { coarse } else { clock.monotonic() };
+
         // The idle check comes before the inputs, because a slow periodic call is always due.
-        let idle_at = active_at + mailbox.kind.options.idle;
+        let idle_at = *self.active_at.get_or_insert(now) + mailbox.kind.options.idle;
         if idle_at <= now && !is_kept && !self.is_kept_by_inputs() {
             return Poll::Ready(Work::stop(StopReason::Idle));
         }
@@ -297,9 +292,9 @@ impl Running {
     /// Counts a poll, and returns true if the actor's turn is over.
     #[inline]
     fn ends_turn(&mut self, clock: &dyn Clock, coarse: Duration) -> bool {
-        let turn = self.turn.get_or_insert(Turn { began: coarse, timed_from: None, polls: 0 });
+        let turn = self.turn.get_or_insert_with(|| Turn { ends_at: coarse + TURN_TIME, timed_from: None, polls: 0 });
         turn.polls += 1;
-        let mut is_over = coarse > turn.began + TURN_TIME;
+        let mut is_over = coarse > turn.ends_at;
         if turn.polls.is_multiple_of(CALLS_PER_CLOCK_READ) {
             let now = clock.monotonic();
             is_over |= turn.polls >= TURN_CALLS || now > *turn.timed_from.get_or_insert(now) + TURN_TIME;
@@ -325,6 +320,7 @@ impl Running {
 
     /// Returns the call of a due timer or of a stream item, if there is one.
     fn poll_input(&mut self, context: &mut Context<'_>, mailbox: &Arc<Mailbox>, now: Duration) -> Option<Work> {
+        self.active_at.get_or_insert(now);
         let sources = self.instance().inputs().sources()?;
         let polled = catch_unwind(AssertUnwindSafe(|| sources.poll(context, mailbox, now)));
         let Input { mut message, later, is_activity } = match polled {
@@ -391,7 +387,7 @@ fn end_call(inputs: &Inputs, mailbox: &Mailbox, mut reply: Reply, duration: Dura
     reply
 }
 
-/// Runs a method in its span, and returns the text of a panic.
+/// Runs a method in its span, and returns the text of a panic. A method that exceeds its timeout fails in the same way.
 #[inline]
 fn run<'a>(
     instance: &'a mut dyn Instance,
@@ -399,36 +395,32 @@ fn run<'a>(
     method: usize,
     argument: Payload,
     span: &'a MessageSpan,
+    began: Duration,
 ) -> impl Future<Output = Result<Reply, String>> + 'a {
     let mut call = span.in_scope(|| catch_unwind(AssertUnwindSafe(move || { instance }.call(method, argument))));
+    let mut timeout = None;
     poll_fn(move |context| {
         let call = call.as_mut().map_err(|panic| panic_message(&**panic))?;
         let poll = || call.poll_unpin(context);
         let polled = span.in_scope(|| catch_unwind(AssertUnwindSafe(poll))).map_err(|panic| panic_message(&*panic))?;
-        if polled.is_pending() {
-            mailbox.return_room();
+        if polled.is_ready() {
+            return polled.map(Ok);
         }
-        polled.map(Ok)
+
+        mailbox.return_room();
+        let (engine, kind) = (&mailbox.engine, &mailbox.kind);
+        // A test clock jumps ahead while methods run, so it must not enforce the timeout.
+        let Some(limit) = kind.options.method_timeout.filter(|_| !engine.env.clock.skips()) else {
+            return Poll::Pending;
+        };
+        let timeout = timeout.get_or_insert_with(|| Box::new(Timeout::new(began, limit)));
+        ready!(timeout.poll(&engine.node.kinds.ticks, &*engine.env.clock, context));
+        let method = &kind.methods[method].name;
+        Poll::Ready(Err(format!("the method {method:?} ran for longer than its `method_timeout` of {limit:?}")))
     })
 }
 
 fn panicked(mailbox: &Mailbox, panic: String, receipt: Receipt) -> Served {
     mailbox.kind.count(Metric::LiveCalls, "panic");
     Served::Panicked(panic, Some(receipt))
-}
-
-/// Runs a call, and fails like a panic if it takes longer than `timeout`.
-async fn within(
-    engine: &EngineHandle,
-    method: &str,
-    timeout: Duration,
-    call: impl Future<Output = Result<Reply, String>>,
-) -> Result<Reply, String> {
-    tokio::select! {
-        biased;
-        returned = call => returned,
-        () = engine.node.kinds.ticks.sleep(&*engine.env.clock, timeout) => {
-            Err(format!("the method {method:?} ran for longer than its `method_timeout` of {timeout:?}"))
-        }
-    }
 }

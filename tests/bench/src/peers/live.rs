@@ -128,14 +128,19 @@ impl Results {
         self.0.get(&(side.to_owned(), figure.to_owned())).map(|values| median(values))
     }
 
-    /// Returns the table of the sides with this suffix. A ratio compares our median with the best of the `rivals`, and
-    /// above 1 is better.
+    /// Returns the table of the sides with this suffix. A ratio is the median of the rounds' ratios to the best of the
+    /// `rivals`, and above 1 is better.
     fn comparison(&self, suffix: &str, peers: &[&str], rivals: &[&str]) -> String {
         let median = |side: &str, figure| self.median(&format!("{side}{suffix}"), figure);
+        let rounds = |side: &str, figure: &str| self.0.get(&(format!("{side}{suffix}"), figure.to_owned()));
         let row = |side: &str, remark: &str, (title, our_figure, figure): Row| {
             let ours = median(side, our_figure)?;
-            let ratio = |theirs| if figure == "idle" { theirs / ours } else { ours / theirs };
-            let ratio = rivals.iter().filter_map(|rival| median(rival, figure)).map(ratio).reduce(f64::min);
+            let ratio = |(ours, theirs): (&f64, &f64)| if figure == "idle" { theirs / ours } else { ours / theirs };
+            let ratio_to = |rival| {
+                let ratios: Vec<_> = rounds(side, our_figure)?.iter().zip(rounds(rival, figure)?).map(ratio).collect();
+                Some(crate::summary::median(&ratios))
+            };
+            let ratio = rivals.iter().copied().filter_map(ratio_to).reduce(f64::min);
 
             let values = [Some(ours)].into_iter().chain(peers.iter().map(|peer| median(peer, figure))).chain([ratio]);
             let cells: Vec<_> = values.map(|value| value.map_or(String::new(), number)).collect();
@@ -195,6 +200,16 @@ mod tests {
         let table = results.comparison("", &["ractor", "kameo", "Tokio"], &["ractor", "kameo"]);
         assert!(table.contains("one caller | 600 | 200 | 300 |  | 2.00 |"), "{table}");
         assert!(table.contains("idle actor | 100 | 800 | 400 |  | 4.00 |"), "{table}");
+    }
+
+    #[test]
+    fn a_ratio_compares_the_rates_of_one_round() {
+        let mut results = Results::default();
+        for (side, rates) in [("Leasehold", [200, 300, 800]), ("ractor", [100, 400, 400])] {
+            rates.iter().for_each(|rate| results.add(side, &format!("figure ask {rate}\ndone\n")).unwrap());
+        }
+        let table = results.comparison("", &["ractor"], &["ractor"]);
+        assert!(table.contains("one caller | 300 | 400 | 2.00 |"), "{table}");
     }
 
     #[test]

@@ -7,7 +7,7 @@ use crate::apps::live::envelope::Queued;
 use std::collections::VecDeque;
 use std::mem;
 
-/// The messages that a new buffer holds.
+/// The messages that a new buffer holds. A full one grows to four times its size.
 const BUFFER_MIN: usize = 16;
 
 #[derive(Default)]
@@ -33,13 +33,13 @@ impl Envelopes {
         self.first.as_ref().or_else(|| self.rest.front())
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn push_back(&mut self, queued: Queued) {
         if self.is_empty() {
             self.first = Some(queued);
         } else {
-            if self.rest.capacity() == 0 {
-                self.rest.reserve(BUFFER_MIN);
+            if self.rest.len() == self.rest.capacity() {
+                self.rest.reserve(BUFFER_MIN.max(3 * self.rest.len()));
             }
             self.rest.push_back(queued);
         }

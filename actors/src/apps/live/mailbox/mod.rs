@@ -230,7 +230,7 @@ impl Mailbox {
 
     /// Returns true if a sender may queue this message without looking for the key's owner, or waiting for an earlier
     /// one. It also converts the message to the actor's types. `now` is the coarse time.
-    #[inline]
+    #[inline(always)]
     pub fn admits_directly(&self, message: &mut Message, now: Duration) -> bool {
         let is_ending = self.kind.activity.phases.closed.is_set() || self.engine.env.terms.node_ended.is_set();
         let is_open = !is_ending && self.is_direct.load(Ordering::Acquire) && self.term.holds_at(now);

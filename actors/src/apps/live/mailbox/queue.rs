@@ -44,7 +44,7 @@ impl Mailbox {
     /// Queues a message, and returns the number of incoming messages.
     ///
     /// Returns the message instead if the mailbox is closed or full, or if it is an ask that would deadlock (`chain.rs`).
-    #[inline]
+    #[inline(always)]
     pub fn push(
         &self,
         reserved: Reserved<'_>,
@@ -65,7 +65,7 @@ impl Mailbox {
             room.forget();
         }
 
-        // `Receipt::of_queued` takes these over.
+        // `Receipt::take_over` takes these over.
         mem::forget((count, later));
         incoming.envelopes.push_back(Queued::new(message, span, reply_to));
         let (count, wakes_task) = (incoming.envelopes.len(), mem::take(&mut incoming.is_awaited));
@@ -79,12 +79,12 @@ impl Mailbox {
     /// Moves the first message that somebody still wants to `taken`, if `may_start` is true. Drops the asks before it
     /// whose callers have given up.
     ///
-    /// The caller must at once make the message's `Receipt`. If the queue is empty, the next push wakes the task.
+    /// The caller must at once fill the message's `Receipt`. If the queue is empty, the next push wakes the task.
     #[inline]
     pub fn pop(self: &Arc<Self>, may_start: bool, taken: &mut Option<Queued>) -> Popped {
         let mut queue = loop {
             let mut queue = self.queue();
-            let is_closed = self.refill(&mut queue);
+            let is_closed = queue.batch.is_empty() && self.refill(&mut queue);
             let Some(first) = queue.batch.front() else {
                 queue.status = Status::Between;
                 let was_released = mem::take(&mut queue.was_released);
@@ -106,17 +106,12 @@ impl Mailbox {
             return Popped::Blocked;
         };
         queue.status = Status::running(CallName::Method(first.method));
-        queue.waits.chain = first.chain.clone();
+        queue.waits.chain = mem::take(&mut first.chain);
         Popped::Message
     }
 
-    /// Takes the next batch if the last one is used up. Returns true if it has found the mailbox closed.
-    #[inline]
+    /// Takes the next batch, once the last one is used up. Returns true if it has found the mailbox closed.
     fn refill(&self, queue: &mut Queue) -> bool {
-        if !queue.batch.is_empty() {
-            return false;
-        }
-
         let mut incoming = self.incoming.lock();
         incoming.is_awaited = incoming.envelopes.is_empty();
         let senders_max = if incoming.is_awaited { u32::MAX } else { 1 };
@@ -166,7 +161,9 @@ impl Mailbox {
     pub fn first_demand(self: &Arc<Self>) -> Option<Demand> {
         loop {
             let mut queue = self.queue();
-            self.refill(&mut queue);
+            if queue.batch.is_empty() {
+                self.refill(&mut queue);
+            }
             let first = queue.batch.front()?;
             if first.is_abandoned() {
                 self.settle_first(queue);

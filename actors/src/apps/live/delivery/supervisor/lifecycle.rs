@@ -61,7 +61,7 @@ impl Supervisor {
             let is_awaited = !self.phases().stopping.is_set();
             let served = tokio::select! {
                 biased;
-                served = running.serve(&self.engine, &self.mailbox) => served,
+                served = running.serve(&self.mailbox) => served,
                 reason = self.out_of_time() => Served::Stop(reason),
             };
             let served = poll_fn(|_| running.poll_take_back(&self.mailbox)).await.unwrap_or(served);
@@ -138,9 +138,9 @@ impl Supervisor {
         // Wait for the earlier calls' writes, so that this error does not overtake their replies. If a write was
         // refused, do not send the panic's text, which could reveal state that was never stored.
         if self.settle_writes().await
-            && let Some(receipt) = receipt
+            && let Some(mut receipt) = receipt
         {
-            receipt.respond(Err(error));
+            receipt.respond(Err(error.into()));
         }
     }
 

@@ -180,8 +180,8 @@ impl Supervisor {
             );
             self.engine.env.tree.fail(Role::LiveActor, Some(self.mailbox.term.partition), &message);
         }
-        if let Some(receipt) = receipt {
-            receipt.respond(Err(not_run(message)));
+        if let Some(mut receipt) = receipt {
+            receipt.respond(Err(not_run(message).into()));
         }
     }
 }
