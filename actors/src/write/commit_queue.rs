@@ -15,7 +15,8 @@ use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
-use tokio::sync::Notify;
+use tokio::runtime::Handle;
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// The minimum number of rows per committer when a large batch is split.
@@ -101,6 +102,8 @@ pub(crate) struct CommitQueue {
     wakers: Vec<Notify>,
     /// Cancelled when the last `CommitterHandle` is dropped.
     closed: CancellationToken,
+    /// One permit for each of the engine's threads. See [`CommitterHandle::wait_to_decide`].
+    deciders: Arc<Semaphore>,
 }
 
 /// A partition's handle on the queue. The committers stop when the last clone is dropped.
@@ -111,6 +114,14 @@ pub struct CommitterHandle {
 }
 
 impl CommitterHandle {
+    /// Waits until a partition may decide a large batch of commands. It must yield before it drops the permit.
+    ///
+    /// If all partitions decided their batches first, the store would be idle until the last had finished, and the
+    /// engine would be idle during the commit. So they decide one after the other, and the committers run in between.
+    pub async fn wait_to_decide(&self) -> OwnedSemaphorePermit {
+        self.queue.deciders.clone().acquire_owned().await.expect("nothing closes the semaphore")
+    }
+
     /// Queues a slot for any of the given committers. Do not call it again until the slot is taken or reset.
     pub fn announce(&self, partition: Partition, committers: Range<usize>, client: Client) {
         let all = self.queue.wakers.len();
@@ -125,12 +136,13 @@ impl CommitterHandle {
 }
 
 impl CommitQueue {
-    /// Creates a queue for `count` committers.
+    /// Creates a queue for `count` committers. Call it on the engine's runtime.
     pub fn new(count: usize) -> (Arc<Self>, CommitterHandle) {
         let state = Mutex::new((Committers { idle: (0..count).collect(), in_flight: BTreeSet::new() }, Vec::new()));
         let wakers = (0..count).map(|_| Notify::new()).collect();
         let closed = CancellationToken::new();
-        let queue = Arc::new(Self { state, wakers, closed: closed.clone() });
+        let deciders = Arc::new(Semaphore::new(Handle::current().metrics().num_workers()));
+        let queue = Arc::new(Self { state, wakers, closed: closed.clone(), deciders });
         (queue.clone(), CommitterHandle { queue, _open: Arc::new(closed.drop_guard()) })
     }
 

@@ -160,3 +160,24 @@ async fn a_large_batch_is_spread_over_the_idle_committers_and_a_small_one_is_not
         assert_eq!(creates.iter().filter(|create| create.is_finished()).count(), unheld * usize::from(each));
     }
 }
+
+#[tokio::test]
+async fn the_store_gets_the_first_large_batch_before_the_others_are_decided() {
+    for (each, first_commit) in [(31, 8), (32, 1)] {
+        let node = Fixture::with(|options| options.partitions.num_flow_partitions = 8).await;
+        futures::future::try_join_all((0..8).map(|partition| begin_create(&node, partition))).await.unwrap();
+        node.plan.next_commit(CommitFault::DelayBefore(10));
+        node.plan.next_commit(CommitFault::DelayBefore(1000));
+        let begin_batch = |partition| {
+            let creates = (0..each).map(|_| node.create_args(ExecutionId::from_parts(partition, node.entropy.uuid())));
+            let (engine, creates) = (node.engine.clone(), creates.collect());
+            spawn(async move { engine.create_executions(creates).await.unwrap() })
+        };
+        let batches: Vec<_> = (0..8).map(begin_batch).collect();
+        settle().await;
+
+        node.clock.advance(10);
+        settle().await;
+        assert_eq!(batches.iter().filter(|batch| batch.is_finished()).count(), first_commit, "{each} each");
+    }
+}

@@ -99,6 +99,8 @@ impl Binds {
         }
         let values: Vec<T> = values.collect();
         let bytes = values.iter().map(bytes).sum();
+        // Each value has a length of four bytes. Growing the buffer value by value would copy it many times.
+        self.args.reserve(1, bytes + 4 * values.len());
         self.add(values, bytes);
     }
 

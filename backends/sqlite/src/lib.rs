@@ -85,7 +85,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
-use tokio::sync::{Mutex, MutexGuard};
+use tokio::sync::{Mutex, OwnedMutexGuard};
 use wal::Wal;
 use writer::Writer;
 
@@ -195,9 +195,9 @@ impl SqliteBackend {
 
     /// Returns the writing connection, without a transaction, if the path
     /// still leads to its file.
-    async fn writer(&self) -> StoreResult<MutexGuard<'_, Writer>> {
+    async fn writer(&self) -> StoreResult<OwnedMutexGuard<Writer>> {
         let timeouts = self.counters.lock_timeouts.load(Relaxed);
-        let mut writer = self.writer.lock().await;
+        let mut writer = self.writer.clone().lock_owned().await;
 
         // If the previous writer timed out on another program's lock, this call has already waited as long.
         if self.counters.lock_timeouts.load(Relaxed) != timeouts {

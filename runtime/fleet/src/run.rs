@@ -83,7 +83,8 @@ pub(crate) fn advance(pool: &Arc<Pool>) {
 
 fn spawn_runs(pool: &Arc<Pool>, started: Vec<Held>) {
     for Held { lease, task } in started {
-        pool.application.spawn(run(pool.clone(), lease, task));
+        // Tokio would copy the large future several times.
+        pool.application.spawn(Box::pin(run(pool.clone(), lease, task)));
     }
 }
 

@@ -61,6 +61,9 @@ use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use state::State;
 use std::sync::Arc;
 
+/// So many commands take long enough to decide that the store should work on earlier ones meanwhile.
+const LARGE_BATCH: usize = 32;
+
 /// The start arguments of a partition actor.
 pub struct PartitionArgs {
     /// The store, time and options.
@@ -106,7 +109,13 @@ impl Actor for PartitionActor {
         message: Self::Msg,
         state: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
-        state.handle(message);
+        if matches!(&message, PartitionMsg::Commands(submits) if submits.len() >= LARGE_BATCH) {
+            let _permit = state.commit.committer.wait_to_decide().await;
+            state.handle(message);
+            tokio::task::yield_now().await;
+        } else {
+            state.handle(message);
+        }
         Ok(())
     }
 

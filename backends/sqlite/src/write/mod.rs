@@ -12,7 +12,8 @@
 //! ```
 //!
 //! A small batch takes one trip if batches with the same row counts are common ([`whole`]). Records are encoded before
-//! the writer is locked, so that encoding can overlap another write.
+//! the writer is locked, so that encoding can overlap another write. A large batch's trips are sent from a thread of
+//! their own, because the engine's thread is busy with the next batch, and SQLite would wait for it after each trip.
 //!
 //! # Authority
 //!
@@ -55,11 +56,20 @@ use crate::SqliteBackend;
 use crate::writer::{Trip, Writer};
 use leasehold_backend::sql::Counters;
 use leasehold_backend::sql::corrupt;
-use leasehold_backend::{Batch, Commits, PartOutcome, StoreResult};
+use leasehold_backend::{Batch, Commits, Part, PartOutcome, StoreError, StoreResult};
+use leasehold_core::decision::ChangeSet;
 use leasehold_core::partition::Partition;
 use leasehold_macros::async_impl;
 use rows::Rows;
 use std::collections::BTreeSet;
+use tokio::runtime::Handle;
+use tokio::sync::OwnedMutexGuard;
+
+/// The fewest rows of a batch that gets a thread to send its trips.
+const APART_ROWS_MIN: usize = 64;
+
+/// The outcomes of a batch's parts and the number of written rows, or `None` if the whole batch is refused.
+type Written = Option<(Vec<PartOutcome>, usize)>;
 
 #[async_impl]
 impl Commits for SqliteBackend {
@@ -88,7 +98,14 @@ impl Commits for SqliteBackend {
                 Some(rows) => rows,
                 None => Rows::of(batch)?,
             };
-            let Some((outcomes, written)) = by_trips(&mut writer, batch, rows).await? else {
+            let written = if count < APART_ROWS_MIN {
+                by_trips(&mut writer, batch, rows).await?
+            } else {
+                let (returned, written) = by_trips_apart(writer, batch, rows).await?;
+                writer = returned;
+                written
+            };
+            let Some((outcomes, written)) = written else {
                 return Ok(vec![PartOutcome::Refused; batch.parts.len()]);
             };
             count = written;
@@ -106,13 +123,29 @@ impl Commits for SqliteBackend {
     }
 }
 
-/// Applies a batch with one trip per statement. Returns the outcomes and the number of written rows, or `None` if the
-/// whole batch is refused.
-async fn by_trips(
-    writer: &mut Writer,
+/// Runs [`by_trips`] on another thread, which finishes even if the caller is dropped.
+async fn by_trips_apart(
+    mut writer: OwnedMutexGuard<Writer>,
     batch: &Batch,
-    mut rows: Rows,
-) -> StoreResult<Option<(Vec<PartOutcome>, usize)>> {
+    rows: Rows,
+) -> StoreResult<(OwnedMutexGuard<Writer>, Written)> {
+    // The rows have all changes, so only the parts' heads are copied.
+    let parts = batch.parts.iter().map(|part| Part { changes: ChangeSet::default(), ..*part }).collect();
+    let batch = Batch { parts, ..*batch };
+    let send = move || {
+        let written = Handle::current().block_on(by_trips(&mut writer, &batch, rows))?;
+        Ok((writer, written))
+    };
+    match tokio::task::spawn_blocking(send).await {
+        Ok(sent) => sent,
+        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+        // The runtime has stopped before the thread began.
+        Err(error) => Err(StoreError::busy(error.to_string())),
+    }
+}
+
+/// Applies a batch with one trip per statement.
+async fn by_trips(writer: &mut Writer, batch: &Batch, mut rows: Rows) -> StoreResult<Written> {
     let Some(refused) = head::advance(writer, batch).await? else {
         writer.roll_back().await;
         return Ok(None);

@@ -53,6 +53,20 @@ async fn the_number_of_statements_does_not_grow_with_the_batch() {
     assert_eq!(counts, [(6, 3, 6, 3); 2]);
 }
 
+#[tokio::test]
+async fn a_large_batch_is_written_without_its_caller() {
+    let folder = tempdir().unwrap();
+    let mut engine = engine(&folder).await;
+    let ids: Vec<_> = (0..300).map(|_| engine.id(0)).collect();
+    let changes = ids.iter().map(|id| engine.create(*id)).collect();
+    let batch = engine.batch(changes);
+    // The caller polls once, and never again.
+    futures::FutureExt::now_or_never(engine.store.commit(&batch)).map(Result::unwrap);
+
+    assert_eq!(engine.store.commit(&batch).await.unwrap(), [PartOutcome::Refused]);
+    assert_eq!(engine.store.landed(&batch).await.unwrap(), [true]);
+}
+
 /// A store that has seen what [`Engine::created`] sends for one partition, and
 /// for two, so often that the next such batch takes one trip.
 async fn in_one_trip(folder: &TempDir) -> Engine {

@@ -47,12 +47,6 @@ impl State {
                 self.generation.cache.absent(key);
             }
         }
-        if let Subject::Execution(id) = submit.command.subject()
-            && self.generation.cache.execution(id.uuid()).is_some_and(|execution| execution.waits.is_none())
-        {
-            // An execution that has a record of its waits says so in `waits`. This one has none, so no load is needed.
-            self.generation.cache.absent(WaitKey::Waits(id.uuid()).into());
-        }
 
         // Once a commit reaches its size limit, all commands but renewals wait until it is durable.
         let awaits_room = self.generation.full_commit.is_some() && !matches!(submit.command, Command::RenewLease(_));

@@ -25,7 +25,7 @@ use std::sync::Arc;
 
 /// The state of the commit path, which lasts as long as the actor: staged changes and the responses that wait for them.
 pub(super) struct Commit {
-    committer: CommitterHandle,
+    pub committer: CommitterHandle,
     pub slot: Arc<Slot>,
     /// The epoch at the latest load. Each position in a fair lane records it, which shows whether that position was
     /// assigned since the load (`leases/fair.rs`).

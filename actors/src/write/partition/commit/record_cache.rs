@@ -12,7 +12,7 @@ use crate::env::cache::CachePart;
 use foldhash::fast::RandomState;
 use leasehold_core::decision::ChangeSet;
 use leasehold_core::partition::PartitionConfig;
-use leasehold_core::record::{Blob, BlobKey, BlobKind, Execution, Record, RecordKey};
+use leasehold_core::record::{Blob, BlobKey, BlobKind, Execution, Record, RecordKey, WaitKey};
 use leasehold_core::state::PublicState;
 use leasehold_core::view::Source;
 use std::collections::{HashMap, VecDeque};
@@ -122,7 +122,14 @@ impl RecordCache {
 
     /// Returns true if the record is known to be absent although no entry marks it so.
     fn lacks(&self, key: &RecordKey) -> bool {
-        (self.complete && !is_dropped_early(key) || self.quota_names.lacks(key)) && !self.entries.contains_key(key)
+        let is_ruled_out = self.complete && !is_dropped_early(key) || self.quota_names.lacks(key);
+        (is_ruled_out || self.lacks_waits(key)) && !self.entries.contains_key(key)
+    }
+
+    /// Returns true for the waits of a cached execution that has never waited. One that has such a record says so.
+    fn lacks_waits(&self, key: &RecordKey) -> bool {
+        let RecordKey::Wait(WaitKey::Waits(id)) = key else { return false };
+        self.execution(*id).is_some_and(|execution| execution.waits.is_none())
     }
 
     /// Returns true if the record is cached or known to be absent.
@@ -359,6 +366,16 @@ mod tests {
         cache.evict(1, |key| *key == keys[1]);
         assert_eq!(keys.map(|key| cache.knows(&key)), [false, true]);
         assert!(cache.knows(&RecordKind::Horizon.key(&[])), "other kinds are still known to be absent");
+    }
+
+    #[test]
+    fn an_execution_that_has_never_waited_needs_no_entry_for_its_waits() {
+        let mut cache = cache(&Arc::new(Cache::new(1 << 20, 256)), 1, &crate::tests::fixture::claimed());
+        let waits = |number| RecordKey::from(WaitKey::Waits(Uuid::from_u128(number)));
+        assert_eq!([cache.find(&waits(0)), cache.find(&waits(1))], [Some(None), None]);
+
+        cache.forget(Uuid::from_u128(0), 0);
+        assert!(cache.entries.is_empty() && !cache.knows(&waits(0)));
     }
 
     #[test]

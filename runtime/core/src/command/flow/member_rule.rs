@@ -261,8 +261,8 @@ pub(in crate::command) fn count(view: &mut FlowView<'_>, context: &Context) -> R
         let state_of = |execution: &Arc<Execution>| execution.vector().public_state();
         let Some(flow_id) = new.flow_id else { continue };
         // An execution that has just joined the flow was not counted before.
-        let from = old.filter(|old| old.flow_id.is_some()).map(|old| state_of(&old));
-        let to = state_of(&new);
+        let from = old.filter(|old| old.flow_id.is_some()).map(state_of);
+        let to = state_of(new);
         if from != Some(to) {
             moves.entry(flow_id).or_default().push((from, to));
         }

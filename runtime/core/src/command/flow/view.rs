@@ -209,14 +209,10 @@ impl<'a> FlowView<'a> {
     }
 
     /// Executions that this decision changed, before and after.
-    pub(super) fn changed_executions(&self) -> Vec<(Option<Arc<Execution>>, Arc<Execution>)> {
-        let of = |record: &Option<Record>| record.as_ref().and_then(Record::as_execution).cloned();
-        self.view
-            .staged_set()
-            .changes
-            .iter()
-            .filter_map(|change| of(&change.new).map(|new| (of(&change.old), new)))
-            .collect()
+    pub(super) fn changed_executions(&self) -> impl Iterator<Item = (Option<&Arc<Execution>>, &Arc<Execution>)> {
+        self.view.staged().filter_map(|change| {
+            Some((change.old.as_ref().and_then(Record::as_execution), change.new.as_ref()?.as_execution()?))
+        })
     }
 }
 

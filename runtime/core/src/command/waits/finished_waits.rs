@@ -19,10 +19,12 @@ pub(crate) fn close_waits_of_finished(view: &mut View<'_>, now: TimestampMs) {
             (Some(Record::Execution(old)), Some(Record::Execution(new)))
                 if !old.vector().is_terminal() && new.vector().is_terminal() =>
             {
-                Some(new.clone())
+                Some(new)
             }
             _ => None,
         })
+        .filter(|ended| ended.has_waits() || ended.has_extension::<PostponedWaits>())
+        .cloned()
         .collect();
 
     for execution in ended {
