@@ -169,3 +169,16 @@ async fn demand_leaves_out_what_a_quota_a_budget_or_a_pause_keeps_from_workers()
     node.engine.set_lane_state(SetLaneState::new(name(), LaneState::Paused)).await.unwrap();
     assert_eq!(demand().await, [1, 11, 11, 1]);
 }
+
+#[tokio::test]
+async fn describing_a_lane_without_ready_work_reads_no_queue() {
+    let node = Fixture::with(|options| options.partitions.num_flow_partitions = 10).await;
+    hold(&node, node.create().await).await;
+    settle().await;
+
+    let before = node.backend.reads();
+    let lane = node.engine.describe_lane(DescribeLane::new(name(), None)).await.unwrap();
+    let reads = node.backend.reads() - before;
+    assert_eq!((lane.ready, lane.open), (0, Some(1)));
+    assert!(reads <= 1, "{reads} reads, but only the lane's settings are needed");
+}

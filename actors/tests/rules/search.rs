@@ -2,7 +2,8 @@
 
 use crate::fixture::{Fixture, cancellation, completion};
 use leasehold_contract::{
-    CreateExecution, EventCursor, EventItem, Events, Executions, FailExecution, Leases, Looking, Subscribe,
+    CreateExecution, EventCursor, EventItem, Events, Executions, FailExecution, Leases, Looking, SEARCH_READ_MAX,
+    Subscribe,
 };
 use leasehold_core::ids::{ExecutionId, LaneId};
 use serde_json::{Value, json};
@@ -88,5 +89,24 @@ async fn searches_and_subscriptions_take_lists_of_lanes_and_kinds() {
             }
             assert_eq!(heard, expected, "{field} {list}");
         }
+    }
+}
+
+#[tokio::test]
+async fn a_search_for_running_work_or_an_unused_state_takes_one_page_behind_a_backlog() {
+    let fixture = Fixture::new().await;
+    let running = fixture.create().await;
+    fixture.claim().await;
+    fixture.clock.advance(1);
+    for _ in 0..=SEARCH_READ_MAX / 500 {
+        let creates = (0..500).map(|_| fixture.create_args(fixture.id())).collect();
+        assert!(fixture.engine.create_executions(creates).await.unwrap().iter().all(Result::is_ok));
+    }
+
+    for (state, expected) in [("active", vec![running]), ("suspended", vec![])] {
+        let search = serde_json::from_value(json!({"state": state})).unwrap();
+        let page = fixture.engine.search_executions(search).await.unwrap();
+        let ids: Vec<_> = page.items.iter().map(|item| item.execution_id).collect();
+        assert_eq!((ids, page.next), (expected, None), "{state}");
     }
 }

@@ -10,6 +10,7 @@ from conftest import PATIENCE, eventually, forward, serve, start, working
 
 from leasehold import (
     AsyncClient,
+    AsyncExecution,
     Child,
     Client,
     Debounce,
@@ -176,6 +177,19 @@ def test_failures_and_duplicates_are_told_apart(leasehold):
     assert (first.id, first.is_duplicate, second.is_duplicate) == (second.id, False, True)
     with pytest.raises(StillRunning, match="worker"):
         first.result()
+
+
+def test_waiting_for_a_large_flow_that_has_ended_does_not_ask_for_each_member(leasehold, monkeypatch):
+    leasehold.start(worker)
+    flow = leasehold.client.flow("wide")
+    for number in range(100):
+        flow.add(f"member-{number}", double, number)
+    run = flow.submit()
+    assert run.wait() == "completed"
+
+    waited, wait = [], AsyncExecution.wait
+    monkeypatch.setattr(AsyncExecution, "wait", lambda self, timeout: waited.append(self.id) or wait(self, timeout))
+    assert (run.wait(), len(waited)) == ("completed", 20)
 
 
 def test_flows_schedules_and_limits_work_on_asyncio(leasehold):

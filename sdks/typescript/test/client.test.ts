@@ -193,3 +193,16 @@ test("keys, lanes, partitions and rows equal those of the other SDKs", () => {
     expect(Buffer.from(row).toString("base64")).toBe(v.row);
   }
 });
+
+test("waiting for a large flow does not ask for each member", async () => {
+  const { client, sent } = spied((await engine()).url);
+  const flow = client.flow("wide");
+  for (let at = 0; at < 100; at++) flow.add(`member-${at}`, "job", at);
+  const run = await flow.submit();
+  await run.cancel();
+  await Promise.all(Object.keys(run.ids).map((name) => run.member(name).wait()));
+
+  sent.length = 0;
+  expect(Object.values(await run.wait())).toEqual(Array(100).fill("cancelled"));
+  expect(sent).toHaveLength(2);
+});

@@ -72,8 +72,10 @@ pub(crate) async fn describe_lane(engine: &EngineHandle, args: DescribeLane) -> 
     // The lane's *order* is the stored setting of its state, such as paused, and of its fairness.
     let order = engine.lane_order("describe_lane", &lane).await?;
 
+    // Proving from the store that nothing is ready takes two reads for each partition, so trust exact counts instead.
+    let is_idle = open.as_ref().is_some_and(|counts| counts.runnable == 0);
+    let partitions = stream::iter(0..if is_idle { 0 } else { engine.partition_count() });
     // One execution beyond the limit shows that there are more.
-    let partitions = stream::iter(0..engine.partition_count());
     let mut parts = partitions
         .map(|index| ready_in(&*engine.env.backend, Partition::flow(index), &lane, limit + 1))
         .buffered(READERS);

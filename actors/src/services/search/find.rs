@@ -5,8 +5,11 @@ use super::page_length;
 use crate::engine::EngineHandle;
 use crate::engine::records::typed;
 use crate::services::limits::quota_record;
+use crate::services::stats::read_stats;
 use leasehold_backend::PAGE_MAX;
-use leasehold_contract::{EngineError, EngineResult, FoundExecution, SearchExecutions, SearchPage};
+use leasehold_contract::{
+    EngineError, EngineResult, FoundExecution, ReadStats, SEARCH_READ_MAX, SearchExecutions, SearchPage,
+};
 use leasehold_core::explain::Cause;
 use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
 use leasehold_core::partition::Partition;
@@ -65,6 +68,15 @@ pub(crate) async fn search_executions(engine: &EngineHandle, args: SearchExecuti
         None => scan(engine, &filter, Filter::finds, cursor, if args.held { PAGE_MAX } else { limit }, convert).await?,
     };
 
+    // A scan that ran out of reads would continue through the whole store. For some states there is a shorter way.
+    let is_cut_short = found.next.is_some() && found.examined >= SEARCH_READ_MAX && found.items.len() < limit;
+    if is_cut_short && filter.states == [PublicState::Active] {
+        let all = running(engine, &filter, cursor, convert).await?;
+        found = Found { examined: found.examined + all.examined, ..all };
+    } else if is_cut_short && has_none_in(engine, &filter).await? {
+        found.next = None;
+    }
+
     let held = held_members(engine, &found.items).await?;
     found.items.retain(|(SearchCursor(_, id), _, member)| member.is_none() || held.contains(id));
     if found.items.len() > limit {
@@ -77,6 +89,46 @@ pub(crate) async fn search_executions(engine: &EngineHandle, args: SearchExecuti
     page.next = found.next.map(|place| place.to_string());
     page.examined = found.examined as u32;
     Ok(page)
+}
+
+/// Returns true if the filter has states, and the exact counts show no execution in any of them.
+async fn has_none_in(engine: &EngineHandle, Filter { states, namespace, .. }: &Filter) -> EngineResult<bool> {
+    // The counts cover all namespaces, and a tenant must learn nothing about the others.
+    if states.is_empty() || namespace.is_some() {
+        return Ok(false);
+    }
+    let stats = read_stats(engine, ReadStats { limit: Some(1), ..ReadStats::default() }).await?;
+    Ok(stats.exact && states.iter().all(|state| stats.total.states.get(state) == Some(&0)))
+}
+
+/// Converts the matches below the cursor that are claimed, newest first.
+///
+/// Workers take the oldest work first, so a scan by time reaches these only after the whole backlog.
+async fn running(
+    engine: &EngineHandle,
+    filter: &Filter,
+    cursor: Option<SearchCursor>,
+    convert: impl Fn(&Execution) -> Option<Candidate>,
+) -> EngineResult<Found<Candidate>> {
+    let mut found = Found { items: Vec::new(), next: None, examined: 0 };
+    for index in 0..engine.partition_count() {
+        let mut after = None;
+        loop {
+            let read = engine.env.backend.scan_active(Partition::flow(index), after, PAGE_MAX);
+            let page = engine.env.search.read(read).await.map_err(engine.store_failed(OP))?;
+            let fitting =
+                page.iter().filter(|one| filter.finds(one) && cursor.is_none_or(|end| SearchCursor::of(one) < end));
+            found.items.extend(fitting.filter_map(|execution| convert(execution)));
+            found.examined += page.len();
+
+            after = page.get(PAGE_MAX - 1).map(|last| last.id.uuid());
+            if after.is_none() {
+                break;
+            }
+        }
+    }
+    found.items.sort_by_key(|(place, ..)| Reverse(*place));
+    Ok(found)
 }
 
 /// Converts the matches below the cursor that hold a slot of a quota policy or of one of its keys, newest first.

@@ -31,6 +31,9 @@ T = TypeVar("T")
 ENDS = ("completed", "failed", "cancelled", "expired", "skipped")
 """The final states of an execution."""
 
+_WAITS_PER_STATUS = 20
+"""A wait for a flow checks whether all members have ended after waiting for so many."""
+
 
 @dataclass(frozen=True)
 class StreamItem:
@@ -294,8 +297,12 @@ class AsyncFlowRun:
     async def wait(self, timeout: Duration | None = None) -> str:
         """Waits for the end, and returns `completed`, `failed` or `cancelled`."""
         end = _end_of(timeout)
-        for id in self.ids.values():
+        for waited, id in enumerate(self.ids.values(), 1):
             await AsyncExecution(self._client, id).wait(None if timeout is None else max(end - time.monotonic(), 0))
+            status = await self.status() if waited % _WAITS_PER_STATUS == 0 else {}
+            # A cancelled flow may still have running members.
+            if status.get("public_flow_state") in ("completed", "failed"):
+                break
         # The flow counts the end of its last member a moment later.
         while (state := (await self.status())["public_flow_state"]) not in ENDS:
             if time.monotonic() >= end:

@@ -6,7 +6,7 @@ import { share } from "../core/share.js";
 import { type Policy, request, type TaskLike, toTask } from "../core/task.js";
 import { toMs } from "../core/time.js";
 import { performance } from "../core/timers.js";
-import { Execution, type Link, type WaitOptions } from "./execution.js";
+import { ENDED, Execution, type Link, type WaitOptions } from "./execution.js";
 import { warnOfOwnGroup } from "./groups.js";
 
 /** The `name` and the `output` schema of a flow's execution. Pass it as `after` or `takes` of a later member. */
@@ -87,6 +87,9 @@ export class Flow {
   }
 }
 
+/** `wait` lists the members of a larger flow, instead of asking for each one. */
+const ASKED_MAX = 20;
+
 /** The handle of the submitted flow `id`. */
 export class FlowRun {
   readonly #link: Link;
@@ -110,12 +113,37 @@ export class FlowRun {
   /** Waits until every member has ended, and returns their states by name. */
   async wait({ timeout, signal }: WaitOptions = {}): Promise<Record<string, Wire["PublicState"]>> {
     const until = performance.now() + (toMs(timeout, "timeout") ?? 0);
-    const states: [string, Wire["PublicState"]][] = [];
-    for (const name of Object.keys(this.ids)) {
+    const waitFor = (name: string) => {
       const left = timeout && { milliseconds: Math.max(0, until - performance.now()) };
-      states.push([name, await this.member(name).wait({ timeout: left, signal })]);
+      return this.member(name).wait({ timeout: left, signal });
+    };
+
+    // Most members have usually ended by the time that the last one has, so one list replaces their requests.
+    const names = Object.keys(this.ids);
+    let ended = new Map<string, Wire["PublicState"]>();
+    if (names.length > ASKED_MAX) {
+      await waitFor(names.at(-1)!);
+      ended = await this.#ended(signal);
     }
+
+    const states: [string, Wire["PublicState"]][] = [];
+    for (const name of names) states.push([name, ended.get(name) ?? (await waitFor(name))]);
     return Object.fromEntries(states);
+  }
+
+  /** Returns the states of the members that have ended, by name. */
+  async #ended(signal?: AbortSignal): Promise<Map<string, Wire["PublicState"]>> {
+    const ended = new Map<string, Wire["PublicState"]>();
+    let cursor: number | undefined;
+    do {
+      const args = { flow_id: this.id, cursor, limit: 1000 };
+      const page = await this.#link.connection.call("list_flow_members", args, { signal });
+      for (const { name, public_state } of page.members) {
+        if (name && ENDED.includes(public_state)) ended.set(name, public_state);
+      }
+      cursor = page.next_cursor ?? undefined;
+    } while (cursor !== undefined);
+    return ended;
   }
 
   /** Returns `public_flow_state`, the counts and the joins. */

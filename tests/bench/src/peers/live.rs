@@ -206,7 +206,9 @@ mod tests {
     fn a_ratio_compares_the_rates_of_one_round() {
         let mut results = Results::default();
         for (side, rates) in [("Leasehold", [200, 300, 800]), ("ractor", [100, 400, 400])] {
-            rates.iter().for_each(|rate| results.add(side, &format!("figure ask {rate}\ndone\n")).unwrap());
+            for rate in rates {
+                results.add(side, &format!("figure ask {rate}\ndone\n")).unwrap();
+            }
         }
         let table = results.comparison("", &["ractor"], &["ractor"]);
         assert!(table.contains("one caller | 300 | 400 | 2.00 |"), "{table}");
