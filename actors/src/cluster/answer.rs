@@ -8,9 +8,9 @@ use super::caused::{self, CAUSED_ROUTE};
 use super::member::Member;
 use super::peer::transport_error;
 use super::protocol::{
-    AwaitActors, COMMANDS_ROUTE, Call, CheckMessage, Claim, ClaimedBefore, Ended, FollowLog, Go, HoldActor,
-    LeaseExpiry, ListHung, Listen, Offer, OpenFeed, OrderFleets, Ping, PingActors, PingData, ReadHeads, Reload, Report,
-    Request, Subscribe, ToActor, Want, Watch,
+    AwaitActors, COMMANDS_ROUTE, Call, CheckMessage, Claim, ClaimedBefore, CountArrived, Ended, FollowLog, Go,
+    HoldActor, LeaseExpiry, ListHung, Listen, Offer, OpenFeed, OrderFleets, Ping, PingActors, PingData, ReadHeads,
+    Reload, Report, Request, Subscribe, ToActor, Want, Watch,
 };
 use super::{moves, peer_status, relay, remote_claims};
 use crate::apps::live;
@@ -98,8 +98,8 @@ fn encode_response<R: Request>(response: EngineResult<R::Answer>) -> Result<Byte
 }
 
 /// Serves a call of a live actor. All those calls share one task, so a large reply is copied on another thread.
-async fn answer_actor(member: Arc<Member>, request: ToActor) -> Result<Bytes, String> {
-    let response = live::answer(&member.engine, request).await;
+async fn answer_actor(member: Arc<Member>, from: NodeId, request: ToActor) -> Result<Bytes, String> {
+    let response = live::answer(&member.engine, from, request).await;
     if !matches!(&response, Ok(Some(reply)) if reply.len() > live::LARGE_BYTES) {
         return encode_response::<ToActor>(response);
     }
@@ -135,7 +135,7 @@ fn text(error: EngineError) -> String {
 fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> EngineResult<Answer> {
     // The most frequent request comes first, and needs no router.
     if route == ToActor::ROUTE {
-        return Ok(Answer::One(answer_actor(member, wire::decode_request(body)?).boxed()));
+        return Ok(Answer::One(answer_actor(member, from, wire::decode_request(body)?).boxed()));
     }
 
     let engine = &member.engine;
@@ -183,6 +183,9 @@ fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> Engine
         Call::ROUTE => one(body, |call: Call| remote_answers::answer(engine.clone(), call)),
         OpenFeed::ROUTE => many(body, |open: OpenFeed| remote_answers::feed(engine.clone(), open).try_flatten_stream()),
         CheckMessage::ROUTE => one(body, |request: CheckMessage| live::check_message(engine.clone(), request)),
+        CountArrived::ROUTE => {
+            one(body, |CountArrived { stamp }| async move { live::count_arrived(&member.engine, from, stamp).await })
+        }
         AwaitActors::ROUTE => {
             one(body, |request: AwaitActors| async move { Ok(live::await_actors(&member.engine, &request).await) })
         }

@@ -43,7 +43,7 @@ impl Cluster {
     }
 
     /// Returns true if the last roster lists the node.
-    pub(super) fn lists(&self, node: NodeId) -> bool {
+    pub(crate) fn lists(&self, node: NodeId) -> bool {
         self.directory().members.contains_key(&node)
     }
 

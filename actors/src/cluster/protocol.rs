@@ -124,8 +124,13 @@ requests! {
         is_json: bool,
         /// Further tells. Once `call` is in the mailbox, the receiver adds as many as fit, and answers with their number.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        followers: Vec<MethodCall>
+        followers: Vec<MethodCall>,
+        /// Set if the sender may ask what became of these tells.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        stamp: Option<Stamp>
     } -> Option<Bytes>;
+    /// Asks how many followers of a request are in the mailbox. `None` means that none of its tells will ever be.
+    Data CountArrived("count-arrived") in Cluster { stamp: Stamp } -> Option<usize>;
     /// Stops a live actor, and starts no instance while the request is open. The response is true if one was running.
     Data HoldActor("hold-actor") { kind: String, key: String } -> bool;
     /// Waits until the receiver's live actors between two epochs have forwarded their messages, or have stopped.
@@ -148,6 +153,13 @@ requests! {
     Control OrderFleets("fleets") { worker_id: Option<WorkerId>, order: FleetOrder } -> Vec<FleetView>;
     /// Reads the receiver's view of the cluster.
     Control Report(REPORT_ROUTE) {} -> super::ClusterReport;
+}
+
+/// Identifies a request with tells among those of its sender (`delivery/stamps.rs`).
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Stamp {
+    pub slot: u64,
+    pub number: u64,
 }
 
 /// A partition with the epoch under which it is owned.

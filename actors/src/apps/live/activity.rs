@@ -161,7 +161,9 @@ impl Activity {
     /// Returns a key's mailbox on this node, without opening one.
     #[inline]
     pub fn find(&self, kind: &str, key: &str) -> Option<Arc<Mailbox>> {
-        self.mailboxes.get(&MapKey::new(kind, key)).map(|mailbox| mailbox.clone())
+        let mailbox = self.mailboxes.get(&MapKey::new(kind, key))?;
+        mailbox.prefetch();
+        Some(mailbox.clone())
     }
 
     /// Removes a closed mailbox, unless its key has a new one already.

@@ -2,6 +2,7 @@
 
 use super::ActorOptions;
 use super::activity::Activity;
+use super::delivery::Stamps;
 use super::instance::Definition;
 use super::kind::Kind;
 use super::subscription::Feeds;
@@ -23,6 +24,8 @@ pub(crate) struct Kinds {
     pub(super) activity: Arc<Activity>,
     /// This node's subscriptions to the topics of actors.
     pub(super) feeds: Feeds,
+    /// Tells which requests between nodes have arrived.
+    pub(super) stamps: Stamps,
     /// Lets quick calls time out without setting a timer.
     pub(super) ticks: Arc<Ticks>,
     /// True on a test node, which warns about values that could not travel between nodes.

@@ -25,7 +25,7 @@
 //!
 //! # Failures
 //!
-//! Messages that have not started follow their partition. One that may have arrived is never sent again.
+//! Messages that have not started follow their partition. One is sent again only if it has certainly not arrived.
 //! The next owner waits for those messages and for the stop hook (`handover.rs`). If it cannot read the messages, the
 //! old owner runs them under its old epoch, and the next actor waits for that too.
 
@@ -52,6 +52,7 @@ mod observe;
 mod outbox;
 mod outlook;
 mod payload;
+mod prefetch;
 mod pure;
 mod reply;
 mod response;
@@ -71,7 +72,7 @@ mod waking;
 pub use asking::Asking;
 pub use commits::{StateCell, StateWriter};
 pub use delivery::{Hold, call_json, hold};
-pub(crate) use delivery::{answer, check_message, stream_hold, stream_topic};
+pub(crate) use delivery::{answer, check_message, count_arrived, stream_hold, stream_topic};
 pub(crate) use departure::{begin_leaving, postpones_move};
 pub use encoding_check::{check_encoding, enable_encoding_checks};
 pub use errors::{METHOD_FAILED, has_not_run, lacks_method, unreadable};

@@ -17,6 +17,7 @@ use super::inputs::Inputs;
 use super::instance::Instance;
 use super::mailbox::{CallName, Mailbox, Popped, Status};
 use super::payload::{Message, Payload};
+use super::prefetch::prefetch;
 use super::reply::Reply;
 use super::response::{Response, log_unawaited, respond};
 use super::sources::Input;
@@ -44,6 +45,9 @@ const CALLS_PER_CLOCK_READ: u32 = 16;
 
 /// An alarm that is this far ahead of the coarse time has certainly not rung.
 const FAR: Duration = Duration::from_secs(1);
+
+/// The part of an instance that is prefetched. A call may not need the rest of a large state.
+const INSTANCE_BYTES: usize = 256;
 
 /// The reason why an instance has stopped taking calls.
 pub(super) enum Served {
@@ -137,6 +141,7 @@ impl Running {
                     return Poll::Ready(Work::End(Box::new(served)));
                 }
                 if !std::mem::take(&mut is_current) {
+                    prefetch(self.instance(), INSTANCE_BYTES);
                     now = clock.coarse();
                 }
                 self.poll_work(context, clock, mailbox, now)

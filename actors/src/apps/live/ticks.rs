@@ -42,12 +42,15 @@ struct Listed {
     wakers: Vec<Waker>,
     /// The addresses that identify those wakers.
     known: HashSet<(usize, usize), RandomState>,
+    /// The one that was looked up last, because a task often makes several calls in a row.
+    last: Option<(usize, usize)>,
 }
 
 impl List {
     fn wake_all(&self) {
         let mut listed = self.0.lock();
         listed.known.clear();
+        listed.last = None;
         let wakers = std::mem::take(&mut listed.wakers);
         drop(listed);
         wakers.into_iter().for_each(Waker::wake);
@@ -74,7 +77,7 @@ impl Ticks {
         // Checked under the lock, so that the last tick cannot be missed.
         let is_running = self.is_running.load(Ordering::SeqCst);
         let identity = (waker.data().addr(), std::ptr::from_ref(waker.vtable()).addr());
-        if is_running && listed.known.insert(identity) {
+        if is_running && listed.last.replace(identity) != Some(identity) && listed.known.insert(identity) {
             listed.wakers.push(waker.clone());
             if listed.wakers.len() >= LISTED_MAX {
                 drop(listed);

@@ -49,6 +49,7 @@ struct ToActor {
     /// This peer accepts none of them.
     #[serde(default)]
     followers: Vec<MethodCall>,
+    stamp: Option<Value>,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -7,6 +7,7 @@
 //! its actor. An [ask](crate::apps::live) also carries a channel for its reply.
 
 use super::json::deliver_json;
+use super::stamps;
 use super::{ASK, Mode, Target, supervisor};
 use crate::apps::live::direct::post;
 use crate::apps::live::envelope::{Delivery, MessageCount, ReplyChannel, Reserved};
@@ -23,6 +24,7 @@ use crate::write::router::unserved;
 use bytes::Bytes;
 use futures::FutureExt;
 use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::ids::NodeId;
 use leasehold_core::wire;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -250,7 +252,7 @@ impl Drop for Open {
 }
 
 /// Delivers the message of a peer. It is never passed on: the peer finds the next owner itself.
-pub(crate) async fn answer(engine: &EngineHandle, request: ToActor) -> EngineResult<Option<Bytes>> {
+pub(crate) async fn answer(engine: &EngineHandle, from: NodeId, request: ToActor) -> EngineResult<Option<Bytes>> {
     let target = Target::new(&request.kind, &request.key);
     let mode = if request.is_ask { Mode::Ask } else { request.forwarded_from.map_or(Mode::Tell, Mode::Forward) };
     let span = leasehold_fleet::remote_call_span(request.call.trace.as_ref());
@@ -258,14 +260,27 @@ pub(crate) async fn answer(engine: &EngineHandle, request: ToActor) -> EngineRes
     if request.is_json {
         return Box::pin(deliver_json(engine, &target, &request.call, mode)).instrument(span).await;
     }
+    let mut arrival = match request.stamp {
+        Some(stamp) => Some(Box::pin(stamps::begin(engine, from, stamp)).await?),
+        None => None,
+    };
+    // This future may be dropped at any wait, so each step is noted as soon as it has happened.
+    let mut note_queued = |followers| {
+        if let Some(arrival) = &mut arrival {
+            arrival.followers = Some(followers);
+        }
+    };
     let mut message = Some(Message::received(request.call));
     let reply = target.deliver_here(engine, &mut message, mode).instrument(span).await?;
+    note_queued(0);
 
     if request.followers.is_empty() {
         let Some(reply) = reply else { return Ok(None) };
         return target.encoded_reply(Some(encode_reply(engine, reply).await));
     }
-    wire::encode_value(&Box::pin(post_followers(engine, &target, request.followers, mode)).await).map(Some)
+    let followers = Box::pin(post_followers(engine, &target, request.followers, mode)).await;
+    note_queued(followers);
+    wire::encode_value(&followers).map(Some)
 }
 
 /// Encodes a reply. This runs in the task of the link, which a large one must not hold up.

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | `local` | Puts a message into a mailbox on this node |
 //! | `followers` | Sends many tells to another node in one request |
+//! | `stamps` | Finds out whether such a request has arrived, after its connection broke |
 //! | `supervisor` | Runs the task of one key, and forwards its queue after a move |
 //! | `successor` | Asks the next owner whether it can run the queued messages |
 //! | `json` | Calls an exposed method for a caller that is no node |
@@ -19,6 +20,7 @@ mod followers;
 mod hold;
 mod json;
 mod local;
+mod stamps;
 mod successor;
 mod supervisor;
 mod upstream;
@@ -29,6 +31,8 @@ pub use hold::{Hold, hold};
 pub use json::call_json;
 pub(super) use local::Open;
 pub(crate) use local::answer;
+pub(super) use stamps::Stamps;
+pub(crate) use stamps::count_arrived;
 pub(crate) use successor::check_message;
 pub(super) use upstream::Upstream;
 pub(crate) use upstream::stream_topic;
@@ -313,6 +317,7 @@ impl Target {
             forwarded_from: mode.forwarded_from(),
             is_json: false,
             followers: Vec::new(),
+            stamp: None,
         }
     }
 
@@ -328,14 +333,15 @@ impl Target {
         let unknown = || EngineError::OutcomeUnknown { op: mode.op() };
         let small = message.as_ref().ok_or_else(unknown)?.encode_within(LARGE_BYTES);
         if let Ok(call) = small {
-            return self.call_at(&peer, call, followers.to_vec(), mode).await;
+            return self.call_at(engine, &peer, call, followers.to_vec(), mode).await;
         }
 
         // The argument is large, or has no encoding at all.
         let (target, large, followers) = (self.clone(), message.take().ok_or_else(unknown)?, followers.to_vec());
+        let owner = engine.node.kinds.shared(engine);
         let deliver = async move {
             let answer = match large.encode() {
-                Ok(call) => target.call_at(&peer, call, followers, mode).await,
+                Ok(call) => target.call_at(&owner, &peer, call, followers, mode).await,
                 Err(error) => Err(error),
             };
             (large, answer)
@@ -347,16 +353,27 @@ impl Target {
 
     async fn call_at(
         &self,
+        engine: &EngineHandle,
         peer: &Peer,
         call: MethodCall,
         followers: Vec<MethodCall>,
         mode: Mode,
     ) -> EngineResult<Option<Payload>> {
-        let request = ToActor { followers, ..self.request(call, mode) };
+        let stamped = matches!(mode, Mode::Forward(_) | Mode::Outbox).then(|| engine.node.kinds.stamps.next());
+        let stamp = stamped.as_ref().map(|stamped| stamped.stamp);
+        let request = ToActor { followers, stamp, ..self.request(call, mode) };
         let reply = match mode {
-            Mode::Forward(_) => peer.call_once(mode.op(), &request).await?,
-            _ => peer.ask_once(mode.op(), &request).await?,
+            Mode::Forward(_) => peer.call_once(mode.op(), &request).await,
+            _ => peer.ask_once(mode.op(), &request).await,
         };
-        Ok(reply.map(|reply| Box::new(Encoded(reply)) as Payload))
+
+        match (reply, stamp) {
+            (Err(unknown @ EngineError::OutcomeUnknown { .. }), Some(stamp)) => {
+                let followers = Box::pin(stamps::ask_arrived(engine, peer, stamp, unknown)).await?;
+                // If nothing has arrived, this error makes the caller send the request again.
+                Ok(Some(Box::new(followers.ok_or_else(|| unserved(self.partition(engine)))?)))
+            }
+            (reply, _) => Ok(reply?.map(|reply| Box::new(Encoded(reply)) as Payload)),
+        }
     }
 }

@@ -19,6 +19,7 @@ use crate::apps::live::activity::{Phases, Registration};
 use crate::apps::live::envelope::Envelope;
 use crate::apps::live::kind::Opened;
 use crate::apps::live::mailbox::Mailbox;
+use crate::apps::live::prefetch::prefetch;
 use crate::apps::live::scope::{self, Code};
 use crate::apps::live::waking;
 use crate::apps::ownership_term::LOOK_EVERY;
@@ -111,16 +112,17 @@ impl Supervisor {
         fence(Ordering::SeqCst);
 
         let terms = self.engine.env.terms.clone();
-        tokio::select! {
-            biased;
-            () = when(|| terms.node_ended.is_set()) => {}
-            () = async {
-                let kept = self.run_term(Some(actor_permit)).await;
-                if !kept.is_empty() {
-                    Box::pin(self.run_kept(kept)).await;
-                }
-            } => {}
-        }
+        let mut work = pin!(async {
+            let kept = self.run_term(Some(actor_permit)).await;
+            if !kept.is_empty() {
+                Box::pin(self.run_kept(kept)).await;
+            }
+        });
+        poll_fn(move |context| {
+            prefetch(&*work, usize::MAX);
+            if terms.node_ended.is_set() { Poll::Ready(()) } else { work.as_mut().poll(context) }
+        })
+        .await;
     }
 
     /// Serves the mailbox, and then hands it over. Returns the tells that this node must run itself.

@@ -23,6 +23,7 @@ use super::envelope::Envelope;
 use super::kind::Kind;
 use super::outbox::Outbox;
 use super::payload::Message;
+use super::prefetch::prefetch;
 use super::target::Target;
 use super::topics::Topics;
 use crate::apps::flag::Flag;
@@ -221,6 +222,12 @@ impl Mailbox {
         mailbox.incoming.lock().envelopes = tells.into_iter().map(Envelope::requeue).collect();
         mailbox.is_closed.store(true, Ordering::Release);
         mailbox
+    }
+
+    /// Starts to load the fields that every message touches.
+    #[inline]
+    pub fn prefetch(&self) {
+        prefetch(self, std::mem::offset_of!(Self, progress));
     }
 
     #[inline]

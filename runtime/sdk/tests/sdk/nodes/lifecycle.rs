@@ -248,6 +248,25 @@ async fn a_full_mailbox_moves_whole_and_in_order_within_the_grace_period_over_a_
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_mailbox_moves_whole_although_the_connection_breaks_before_a_request_or_its_answer() {
+    for (slow, break_after_ms) in [0, 1].into_iter().flat_map(|slow| (1..=12).map(move |step| (slow, step * 330))) {
+        let rig = Rig::start(2).await;
+        Database::serve(&rig.nodes);
+        let key = rig.nodes[0].live_key("list", "key");
+        push(&rig.nodes[0], &key, 0..600).await;
+        let [from, to] = [slow, 1 - slow].map(|node| &rig.nodes[node].address);
+        rig.pipes.delay(from, to, 200);
+
+        tokio::join!(shut_down(&rig.nodes[0]), async {
+            pass(Duration::from_millis(break_after_ms)).await;
+            rig.pipes.sever(from, to);
+        });
+        let items = list(&rig.nodes[1], &key).ask(HANDLE, Read).timeout(2000 * SECOND).await;
+        assert_eq!(items.unwrap(), up_to(600), "node {slow} is slow, {break_after_ms} ms");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_whole_cluster_stops_without_losing_a_message() {
     for gap in [Duration::ZERO, SECOND] {
         let rig = Rig::start(3).await;

@@ -82,6 +82,24 @@ async fn many_tells_share_a_round_trip_between_nodes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn tells_arrive_once_although_the_connection_breaks_before_a_request_or_its_answer() {
+    for slow in [0, 1] {
+        let rig = Rig::start(2).await;
+        let world = serve_with(&rig, |builder| builder.method(SEND_NOTES, send_notes));
+        let [sender, receiver] = [0, 1].map(|node| key_on(&rig.nodes[node], "key"));
+        probe(&rig.nodes[0], &receiver).tell(WORK, 0).await.unwrap();
+        let [from, to] = [slow, 1 - slow].map(|node| &rig.nodes[node].address);
+        rig.pipes.delay(from, to, 200);
+
+        probe(&rig.nodes[0], &sender).ask(SEND_NOTES, (receiver, 500)).await.unwrap();
+        pass(SECOND * 3 / 10).await;
+        rig.pipes.sever(from, to);
+        pass(20 * SECOND).await;
+        assert_eq!(notes(&world), (0..500).collect::<Vec<_>>(), "node {slow} is slow");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn tells_keep_their_order_past_a_full_mailbox_and_a_move() {
     for moves in [false, true] {
         let (rig, mut options) = (Rig::start(3).await, ActorOptions::default());
