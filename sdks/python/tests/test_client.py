@@ -11,6 +11,7 @@ from conftest import PATIENCE, eventually, forward, serve, start, working
 from leasehold import (
     AsyncClient,
     AsyncExecution,
+    AsyncFlowRun,
     Child,
     Client,
     Debounce,
@@ -190,6 +191,23 @@ def test_waiting_for_a_large_flow_that_has_ended_does_not_ask_for_each_member(le
     waited, wait = [], AsyncExecution.wait
     monkeypatch.setattr(AsyncExecution, "wait", lambda self, timeout: waited.append(self.id) or wait(self, timeout))
     assert (run.wait(), len(waited)) == ("completed", 20)
+
+
+def test_waiting_for_a_large_flow_survives_an_outage_between_two_members(leasehold, monkeypatch):
+    leasehold.start(worker)
+    flow = leasehold.client.flow("wide")
+    for number in range(30):
+        flow.add(f"member-{number}", double, number)
+    run = flow.submit()
+    outages, status = [Unreachable("the server is restarting")], AsyncFlowRun.status
+
+    async def status_after_outage(self):
+        if outages:
+            raise outages.pop()
+        return await status(self)
+
+    monkeypatch.setattr(AsyncFlowRun, "status", status_after_outage)
+    assert (run.wait(), outages) == ("completed", [])
 
 
 def test_flows_schedules_and_limits_work_on_asyncio(leasehold):

@@ -206,3 +206,19 @@ test("waiting for a large flow does not ask for each member", async () => {
   expect(Object.values(await run.wait())).toEqual(Array(100).fill("cancelled"));
   expect(sent).toHaveLength(2);
 });
+
+test("waiting for a large flow survives an outage while its members are listed", async () => {
+  let lists = 0;
+  const failing: typeof fetch = (input, init) => {
+    if (!new URL(input instanceof Request ? input.url : input).pathname.endsWith("/members")) return fetch(input, init);
+    lists++;
+    return Promise.resolve(new Response("Bad Gateway", { status: 502 }));
+  };
+  const flow = new Client({ url: (await engine()).url, fetch: failing }).flow("wide");
+  for (let at = 0; at < 30; at++) flow.add(`member-${at}`, "job", at);
+  const run = await flow.submit();
+  await run.cancel();
+
+  expect(Object.values(await run.wait())).toEqual(Array(30).fill("cancelled"));
+  expect(lists).toBeGreaterThan(0);
+});

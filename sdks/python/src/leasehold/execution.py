@@ -18,8 +18,9 @@ from ._blocking import blocking
 from ._ending import check_not_erased, wait_for_end
 from ._io import drive
 from ._pauses import doubling_pauses
+from ._transport import is_outage
 from ._values import FALLBACK, MAILBOX_MARK, Duration, Json, Misfit, decode, encode, ms, present, wait_ms
-from .errors import REJECTED, ExecutionFailed, Refused, StillRunning
+from .errors import REJECTED, ExecutionFailed, LeaseholdError, Refused, StillRunning
 from .flow import Member
 from .task import Out
 
@@ -32,7 +33,7 @@ ENDS = ("completed", "failed", "cancelled", "expired", "skipped")
 """The final states of an execution."""
 
 _WAITS_PER_STATUS = 20
-"""A wait for a flow checks whether all members have ended after waiting for so many."""
+"""A wait for a flow checks whether all members have ended each time it has waited for this many."""
 
 
 @dataclass(frozen=True)
@@ -299,9 +300,7 @@ class AsyncFlowRun:
         end = _end_of(timeout)
         for waited, id in enumerate(self.ids.values(), 1):
             await AsyncExecution(self._client, id).wait(None if timeout is None else max(end - time.monotonic(), 0))
-            status = await self.status() if waited % _WAITS_PER_STATUS == 0 else {}
-            # A cancelled flow may still have running members.
-            if status.get("public_flow_state") in ("completed", "failed"):
+            if waited % _WAITS_PER_STATUS == 0 and await self._have_all_ended():
                 break
         # The flow counts the end of its last member a moment later.
         while (state := (await self.status())["public_flow_state"]) not in ENDS:
@@ -309,6 +308,16 @@ class AsyncFlowRun:
                 raise StillRunning(f"the flow {self.id} did not finish in time")
             await self._client._transport.io().sleep(0.02)
         return str(state)
+
+    async def _have_all_ended(self) -> bool:
+        """Returns false during an outage, because the wait for the next member outlasts it."""
+        try:
+            # A cancelled flow may still have running members.
+            return (await self.status())["public_flow_state"] in ("completed", "failed")
+        except LeaseholdError as error:
+            if not is_outage(error):
+                raise
+            return False
 
     async def status(self) -> Json:
         """Returns `public_flow_state`, the counts and the joins."""

@@ -2,6 +2,7 @@
 // *member* is one execution of a flow, and its *upstreams* are the members that it waits for.
 import type { Wire } from "../api/types.js";
 import type { Schema } from "../core/codec.js";
+import { isOutage } from "../core/errors.js";
 import { share } from "../core/share.js";
 import { type Policy, request, type TaskLike, toTask } from "../core/task.js";
 import { toMs } from "../core/time.js";
@@ -87,8 +88,8 @@ export class Flow {
   }
 }
 
-/** `wait` lists the members of a larger flow, instead of asking for each one. */
-const ASKED_MAX = 20;
+/** If a flow has more members than this, `wait` lists them instead of sending a request for each. */
+const SINGLE_WAITS_MAX = 20;
 
 /** The handle of the submitted flow `id`. */
 export class FlowRun {
@@ -121,9 +122,14 @@ export class FlowRun {
     // Most members have usually ended by the time that the last one has, so one list replaces their requests.
     const names = Object.keys(this.ids);
     let ended = new Map<string, Wire["PublicState"]>();
-    if (names.length > ASKED_MAX) {
+    if (names.length > SINGLE_WAITS_MAX) {
       await waitFor(names.at(-1)!);
-      ended = await this.#ended(signal);
+      try {
+        ended = await this.#ended(signal);
+      } catch (error) {
+        // The waits for the single members outlast an outage.
+        if (!isOutage(error)) throw error;
+      }
     }
 
     const states: [string, Wire["PublicState"]][] = [];
