@@ -108,5 +108,6 @@ async fn a_search_for_running_work_or_an_unused_state_takes_one_page_behind_a_ba
         let page = fixture.engine.search_executions(search).await.unwrap();
         let ids: Vec<_> = page.items.iter().map(|item| item.execution_id).collect();
         assert_eq!((ids, page.next), (expected, None), "{state}");
+        assert_eq!(page.examined as usize, SEARCH_READ_MAX, "{state}");
     }
 }

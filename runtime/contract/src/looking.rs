@@ -15,7 +15,7 @@ use utoipa::ToSchema;
 pub use leasehold_core::approval::{ApprovalVote, PendingApproval};
 pub use leasehold_core::explain::{AttachedLimit, Blocker, Explanation, ReplayFrom};
 
-/// The most executions that one page of a search reads.
+/// The most executions that one page of a search reads in order of time. A search for running ones then reads those.
 pub const SEARCH_READ_MAX: usize = 10_000;
 
 /// The executions that a bulk job acts on. All conditions must hold.

@@ -71,8 +71,8 @@ pub(crate) async fn search_executions(engine: &EngineHandle, args: SearchExecuti
     // A scan that ran out of reads would continue through the whole store. For some states there is a shorter way.
     let is_cut_short = found.next.is_some() && found.examined >= SEARCH_READ_MAX && found.items.len() < limit;
     if is_cut_short && filter.states == [PublicState::Active] {
-        let all = running(engine, &filter, cursor, convert).await?;
-        found = Found { examined: found.examined + all.examined, ..all };
+        // `examined` stays as it is, or it would tell a tenant how much the others are running.
+        (found.items, found.next) = (running(engine, &filter, cursor, convert).await?, None);
     } else if is_cut_short && has_none_in(engine, &filter).await? {
         found.next = None;
     }
@@ -109,17 +109,14 @@ async fn running(
     filter: &Filter,
     cursor: Option<SearchCursor>,
     convert: impl Fn(&Execution) -> Option<Candidate>,
-) -> EngineResult<Found<Candidate>> {
-    let mut found = Found { items: Vec::new(), next: None, examined: 0 };
+) -> EngineResult<Vec<Candidate>> {
+    let mut found = Vec::new();
     for index in 0..engine.partition_count() {
         let mut after = None;
         loop {
             let read = engine.env.backend.scan_active(Partition::flow(index), after, PAGE_MAX);
             let page = engine.env.search.read(read).await.map_err(engine.store_failed(OP))?;
-            let fitting =
-                page.iter().filter(|one| filter.finds(one) && cursor.is_none_or(|end| SearchCursor::of(one) < end));
-            found.items.extend(fitting.filter_map(|execution| convert(execution)));
-            found.examined += page.len();
+            found.extend(page.iter().filter(|one| fits_below(filter, cursor, one)).filter_map(|one| convert(one)));
 
             after = page.get(PAGE_MAX - 1).map(|last| last.id.uuid());
             if after.is_none() {
@@ -127,8 +124,13 @@ async fn running(
             }
         }
     }
-    found.items.sort_by_key(|(place, ..)| Reverse(*place));
+    found.sort_by_key(|(place, ..)| Reverse(*place));
     Ok(found)
+}
+
+/// Returns true if an execution matches the filter, and is below the cursor.
+fn fits_below(filter: &Filter, cursor: Option<SearchCursor>, execution: &Execution) -> bool {
+    filter.finds(execution) && cursor.is_none_or(|end| SearchCursor::of(execution) < end)
 }
 
 /// Converts the matches below the cursor that hold a slot of a quota policy or of one of its keys, newest first.
@@ -169,8 +171,7 @@ async fn holders(
         let keys: Vec<_> = ids.iter().map(|id| RecordKey::Execution(id.uuid())).collect();
         let records = engine.env.search.read(engine.read(OP, Partition::flow(partition), &keys)).await?;
         let executions = records.iter().flatten().filter_map(Record::as_execution);
-        let fitting =
-            executions.filter(|one| filter.finds(one) && cursor.is_none_or(|end| SearchCursor::of(one) < end));
+        let fitting = executions.filter(|one| fits_below(filter, cursor, one));
         found.items.extend(fitting.filter_map(|execution| convert(execution)));
         found.examined += keys.len();
     }
