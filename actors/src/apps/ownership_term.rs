@@ -71,6 +71,8 @@ impl Deref for OwnershipTerm {
 #[derive(Default)]
 pub(crate) struct Predecessors {
     nodes: Mutex<Option<Vec<NodeId>>>,
+    /// The node that owned the partition last. It is the most likely one to run such actors.
+    pub previous_owner: Option<NodeId>,
     /// True once no such actor is left on any node.
     pub are_gone: AtomicBool,
 }
@@ -203,6 +205,8 @@ struct Entry {
 #[derive(Default)]
 pub(crate) struct OwnershipTerms {
     entries: Mutex<BTreeMap<Partition, Entry>>,
+    /// The other node from which each partition was last taken. A term is issued only once it is needed.
+    previous_owners: Mutex<BTreeMap<Partition, NodeId>>,
     /// Is notified when a term is paused.
     pub paused: Notify,
     /// Is set when the node ends, which drops its live actors without their stop hooks.
@@ -223,8 +227,10 @@ impl OwnershipTerms {
 
     /// Resumes the partition's term, or else begins one.
     pub fn issue(self: &Arc<Self>, owner: Owner, lease: &Arc<NodeLease>) -> Option<Issued> {
+        let previous_owner = self.previous_owners.lock().get(&owner.partition).copied();
         self.entries.lock().entry(owner.partition).or_insert_with(|| {
-            let term = OwnershipTerm::new(owner.partition, owner.epoch, lease.clone(), Arc::default());
+            let predecessors = Arc::new(Predecessors { previous_owner, ..Predecessors::default() });
+            let term = OwnershipTerm::new(owner.partition, owner.epoch, lease.clone(), predecessors);
             Entry { term, holder: owner.node, issues: 0 }
         });
         self.resume(owner.partition, owner.node)
@@ -242,6 +248,9 @@ impl OwnershipTerms {
 
     /// Keeps the term of a partition that was just taken only if no other node has owned it meanwhile.
     pub fn note_taken(&self, taken: &Taken, node: NodeId) {
+        if let Some(previous_owner) = taken.previous_owner.filter(|owner| *owner != node) {
+            self.previous_owners.lock().insert(taken.partition, previous_owner);
+        }
         self.end_if(taken.partition, |entry| {
             if taken.previous_owner != Some(entry.holder) {
                 return true;

@@ -183,6 +183,11 @@ impl Cluster {
         Ok(directory.members.keys().filter(|node| Some(**node) != directory.node).map(other).collect())
     }
 
+    /// Returns another member, even if it cannot be reached.
+    pub(crate) fn member(&self, node: NodeId) -> Option<Arc<Peer>> {
+        self.directory().peers.get(&node).cloned()
+    }
+
     /// Returns the peers that can be reached.
     pub(crate) fn peers(&self) -> Vec<Arc<Peer>> {
         self.directory().peers.values().filter(|peer| peer.is_up()).cloned().collect()

@@ -136,7 +136,7 @@ impl MoveRunner {
                     to = %peer.node,
                     count = stayed,
                     %error,
-                    "could not move partitions to another node; they stay on this node"
+                    "a move of partitions failed; this node keeps those that the other node has not taken"
                 );
             }
             // After a failure, or if nothing moved, wait before the next offer to this receiver.

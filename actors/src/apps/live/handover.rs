@@ -81,7 +81,7 @@ fn has_earlier_actors(engine: &EngineHandle, partition: Partition, epoch: u64) -
     engine.node.kinds.activity.lock().actors(partition, 0..epoch).next().is_some()
 }
 
-/// Returns the reachable peers that may still have earlier actors of the ownership term's partition.
+/// Returns the peers that may still have earlier actors of the ownership term's partition.
 fn peers_to_ask(engine: &EngineHandle, term: &OwnershipTerm) -> Vec<Arc<Peer>> {
     let Some(cluster) = &engine.env.cluster else { return Vec::new() };
     // `None`: any other node may have earlier actors. A list: only those nodes may. An empty list: no other node has.
@@ -92,9 +92,11 @@ fn peers_to_ask(engine: &EngineHandle, term: &OwnershipTerm) -> Vec<Arc<Peer>> {
 
     // A node that does not know the members has lost its lease, and starts no message.
     let Ok(others) = cluster.others() else { return Vec::new() };
-    let mut peers: Vec<_> = others.into_iter().filter_map(|(_, _, peer)| peer.ok()).collect();
+    // An unreachable node is not waited for, now or later, unless it is the previous owner.
+    let previous_owner = |node| cluster.member(node).filter(|_| term.predecessors.previous_owner == Some(node));
+    let mut peers: Vec<_> =
+        others.into_iter().filter_map(|(node, _, peer)| peer.ok().or_else(|| previous_owner(node))).collect();
     peers.retain(|peer| candidates.as_ref().is_none_or(|nodes| nodes.contains(&peer.node)));
-    // An unreachable node is not waited for, now or later.
     *candidates = Some(peers.iter().map(|peer| peer.node).collect());
     peers
 }
@@ -103,12 +105,20 @@ fn peers_to_ask(engine: &EngineHandle, term: &OwnershipTerm) -> Vec<Arc<Peer>> {
 async fn wait_at(engine: &EngineHandle, term: &OwnershipTerm, peer: &Peer, request: &AwaitActors) {
     let clock = &engine.env.clock;
     let mut retry_until = Duration::ZERO;
+    // A short stall breaks the connection too. The previous owner then keeps its lease, and its actors keep running.
+    let patient_until = clock.monotonic() + OVERLAP_MAX;
+    let may_have_stalled = || {
+        term.predecessors.previous_owner == Some(peer.node)
+            && clock.monotonic() < patient_until
+            && engine.env.cluster.as_ref().is_some_and(|cluster| cluster.lists(peer.node))
+    };
+
     loop {
         let sent_at = clock.monotonic();
         let response = peer.ask_once("await_actors", request).await;
 
         // If the connection broke after the peer had begun to wait, its actor is probably still running. So keep asking
-        // for `OVERLAP_MAX`. A request that fails at once means that the peer is gone, and starts no such period.
+        // for `OVERLAP_MAX`. A request that fails at once starts no such period.
         let was_waiting =
             matches!(response, Err(EngineError::OutcomeUnknown { .. })) && clock.monotonic() > sent_at + LOOK_EVERY;
         if was_waiting {
@@ -120,7 +130,7 @@ async fn wait_at(engine: &EngineHandle, term: &OwnershipTerm, peer: &Peer, reque
             // The peer has no earlier actor of this partition left.
             Ok(false) => break,
             Err(EngineError::ResourceExhausted { .. }) => clock.sleep(LOOK_EVERY).await,
-            Err(_) if clock.monotonic() < retry_until => clock.sleep(LOOK_EVERY).await,
+            Err(_) if clock.monotonic() < retry_until || may_have_stalled() => clock.sleep(LOOK_EVERY).await,
             // The node has stopped or is cut off.
             Err(error) => {
                 tracing::debug!(node = %peer.node, %error, "a node did not report its live actors");

@@ -248,8 +248,19 @@ async fn a_full_mailbox_moves_whole_and_in_order_within_the_grace_period_over_a_
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_mailbox_moves_whole_although_the_connection_breaks_before_a_request_or_its_answer() {
-    for (slow, break_after_ms) in [0, 1].into_iter().flat_map(|slow| (1..=12).map(move |step| (slow, step * 330))) {
+async fn a_mailbox_moves_whole_although_the_connection_breaks_before_a_request_arrives() {
+    move_mailbox_over_a_breaking_connection(0).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_mailbox_moves_whole_although_the_connection_breaks_before_an_answer_arrives() {
+    move_mailbox_over_a_breaking_connection(1).await;
+}
+
+/// Moves a mailbox from node 0 to node 1. What the node `slow` sends is delayed, so a break loses it.
+async fn move_mailbox_over_a_breaking_connection(slow: usize) {
+    // The forwarding starts a moment after the move, and these times cover one of its requests and the answer.
+    for break_after_ms in (1..=12).map(|step| step * 110) {
         let rig = Rig::start(2).await;
         Database::serve(&rig.nodes);
         let key = rig.nodes[0].live_key("list", "key");
@@ -258,12 +269,34 @@ async fn a_mailbox_moves_whole_although_the_connection_breaks_before_a_request_o
         rig.pipes.delay(from, to, 200);
 
         tokio::join!(shut_down(&rig.nodes[0]), async {
+            until("the key has moved", || rig.nodes[1].runs("list", &key)).await;
             pass(Duration::from_millis(break_after_ms)).await;
             rig.pipes.sever(from, to);
         });
         let items = list(&rig.nodes[1], &key).ask(HANDLE, Read).timeout(2000 * SECOND).await;
-        assert_eq!(items.unwrap(), up_to(600), "node {slow} is slow, {break_after_ms} ms");
+        assert_eq!(items.unwrap(), up_to(600), "broken after {break_after_ms} ms");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_next_owner_waits_for_a_previous_owner_that_stalls_during_the_move() {
+    let rig = Rig::start(2).await;
+    Database::serve(&rig.nodes);
+    let key = rig.nodes[0].live_key("list", "key");
+    push(&rig.nodes[0], &key, 0..30).await;
+
+    // The delay keeps the queued messages from arriving before the stall.
+    rig.pipes.delay(&rig.nodes[0].address, &rig.nodes[1].address, 200);
+    tokio::join!(shut_down(&rig.nodes[0]), async {
+        until("the key has moved", || rig.nodes[1].runs("list", &key)).await;
+        rig.pipes.freeze(&rig.nodes[0].address);
+        pass(2 * SECOND).await;
+        tokio::join!(push(&rig.nodes[1], &key, 30..33), async {
+            pass(SECOND).await;
+            rig.pipes.thaw(&rig.nodes[0].address);
+        });
+    });
+    assert_eq!(read(&rig.nodes[1], &key).await, up_to(33));
 }
 
 #[tokio::test(start_paused = true)]
