@@ -162,7 +162,7 @@ impl Activity {
     #[inline]
     pub fn find(&self, kind: &str, key: &str) -> Option<Arc<Mailbox>> {
         let mailbox = self.mailboxes.get(&MapKey::new(kind, key))?;
-        mailbox.prefetch();
+        mailbox.preload();
         Some(mailbox.clone())
     }
 

@@ -52,7 +52,7 @@ mod observe;
 mod outbox;
 mod outlook;
 mod payload;
-mod prefetch;
+mod preload;
 mod pure;
 mod reply;
 mod response;

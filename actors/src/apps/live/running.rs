@@ -17,7 +17,7 @@ use super::inputs::Inputs;
 use super::instance::Instance;
 use super::mailbox::{CallName, Mailbox, Popped, Status};
 use super::payload::{Message, Payload};
-use super::prefetch::prefetch;
+use super::preload::preload;
 use super::reply::Reply;
 use super::response::{Response, log_unawaited, respond};
 use super::sources::Input;
@@ -46,7 +46,7 @@ const CALLS_PER_CLOCK_READ: u32 = 16;
 /// An alarm that is this far ahead of the coarse time has certainly not rung.
 const FAR: Duration = Duration::from_secs(1);
 
-/// The part of an instance that is prefetched. A call may not need the rest of a large state.
+/// The part of an instance that is preloaded. A call may not need the rest of a large state.
 const INSTANCE_BYTES: usize = 256;
 
 /// The reason why an instance has stopped taking calls.
@@ -141,7 +141,7 @@ impl Running {
                     return Poll::Ready(Work::End(Box::new(served)));
                 }
                 if !std::mem::take(&mut is_current) {
-                    prefetch(self.instance(), INSTANCE_BYTES);
+                    preload(self.instance(), INSTANCE_BYTES);
                     now = clock.coarse();
                 }
                 self.poll_work(context, clock, mailbox, now)

@@ -338,10 +338,10 @@ impl Target {
 
         // The argument is large, or has no encoding at all.
         let (target, large, followers) = (self.clone(), message.take().ok_or_else(unknown)?, followers.to_vec());
-        let owner = engine.node.kinds.shared(engine);
+        let shared_engine = engine.node.kinds.shared(engine);
         let deliver = async move {
             let answer = match large.encode() {
-                Ok(call) => target.call_at(&owner, &peer, call, followers, mode).await,
+                Ok(call) => target.call_at(&shared_engine, &peer, call, followers, mode).await,
                 Err(error) => Err(error),
             };
             (large, answer)
@@ -370,7 +370,7 @@ impl Target {
         match (reply, stamp) {
             (Err(unknown @ EngineError::OutcomeUnknown { .. }), Some(stamp)) => {
                 let followers = Box::pin(stamps::ask_arrived(engine, peer, stamp, unknown)).await?;
-                // If nothing has arrived, this error makes the caller send the request again.
+                // The count takes the place of the lost answer. If nothing has arrived, the error causes a retry.
                 Ok(Some(Box::new(followers.ok_or_else(|| unserved(self.partition(engine)))?)))
             }
             (reply, _) => Ok(reply?.map(|reply| Box::new(Encoded(reply)) as Payload)),

@@ -20,8 +20,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
-/// A sender asks for at most so long.
-const ASK_FOR: Duration = Duration::from_secs(30);
+/// The time that a sender waits to learn the outcome. After that, the tells count as lost.
+const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 /// A receiver may forget a sender that has been quiet for so long.
 const KEEP_FOR: Duration = Duration::from_mins(10);
 
@@ -131,7 +131,7 @@ pub(super) async fn ask_arrived(
         }
     };
     let give_up = async {
-        let until = clock.monotonic() + ASK_FOR;
+        let until = clock.monotonic() + GIVE_UP_AFTER;
         let is_member = || engine.env.cluster.as_ref().is_some_and(|cluster| cluster.lists(peer.node));
         while clock.monotonic() < until && is_member() {
             clock.sleep(LOOK_EVERY).await;

@@ -19,7 +19,7 @@ use crate::apps::live::activity::{Phases, Registration};
 use crate::apps::live::envelope::Envelope;
 use crate::apps::live::kind::Opened;
 use crate::apps::live::mailbox::Mailbox;
-use crate::apps::live::prefetch::prefetch;
+use crate::apps::live::preload::preload;
 use crate::apps::live::scope::{self, Code};
 use crate::apps::live::waking;
 use crate::apps::ownership_term::LOOK_EVERY;
@@ -119,7 +119,7 @@ impl Supervisor {
             }
         });
         poll_fn(move |context| {
-            prefetch(&*work, usize::MAX);
+            preload(&*work, usize::MAX);
             if terms.node_ended.is_set() { Poll::Ready(()) } else { work.as_mut().poll(context) }
         })
         .await;

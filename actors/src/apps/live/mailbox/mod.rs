@@ -23,7 +23,7 @@ use super::envelope::Envelope;
 use super::kind::Kind;
 use super::outbox::Outbox;
 use super::payload::Message;
-use super::prefetch::prefetch;
+use super::preload::preload;
 use super::target::Target;
 use super::topics::Topics;
 use crate::apps::flag::Flag;
@@ -226,8 +226,8 @@ impl Mailbox {
 
     /// Starts to load the fields that every message touches.
     #[inline]
-    pub fn prefetch(&self) {
-        prefetch(self, std::mem::offset_of!(Self, progress));
+    pub fn preload(&self) {
+        preload(self, std::mem::offset_of!(Self, progress));
     }
 
     #[inline]
