@@ -16,9 +16,8 @@ pub(super) const GRACE_MAX: Duration = Duration::from_hours(24 * 365);
 
 /// The least time for each phase after the handlers, which may have used the whole grace period.
 const PHASE_MIN: Duration = Duration::from_secs(1);
-/// The time for which a node stays reachable after it has handed its partitions over. A peer may have sent a call to a
-/// live actor just before it learned of that. It can repeat the call after a refusal, but not after a broken connection.
-const LINGER: Duration = Duration::from_millis(250);
+/// The longest wait for the peers to learn which of their calls to live actors this node has not started.
+const CLOSE_MAX: Duration = Duration::from_secs(1);
 
 /// The work that a graceful shutdown could not finish.
 ///
@@ -103,16 +102,11 @@ impl EngineHandle {
                      node stops, so their executions may be delayed"
                 );
             }
-            self.env.clock.monotonic()
         };
         // Handlers may message actors, and actors may submit tasks. So actors stop after the fleets, before the engine.
         let stop = async {
-            let (tasks, (), left_at) = join3(drain_fleets(&task_fleets, grace), finish_methods, leave).await;
-            let losses = actors.finish(time_left()).await;
-            if has_live_actors && self.env.cluster.as_ref().is_some_and(|cluster| !cluster.peers().is_empty()) {
-                self.env.clock.sleep_until(left_at + LINGER.min(grace)).await;
-            }
-            (tasks, losses)
+            let (tasks, (), ()) = join3(drain_fleets(&task_fleets, grace), finish_methods, leave).await;
+            (tasks, actors.finish(time_left()).await)
         };
         let (tasks, losses) = tokio::select! {
             biased;
@@ -131,6 +125,14 @@ impl EngineHandle {
                 "some calls were still in progress at the end of the grace period; shutting down anyway, so they may \
                  fail"
             );
+        }
+        // A peer can repeat a call that this node has refused, but not one that was under way when the connection broke.
+        if let Some(cluster) = &self.env.cluster {
+            tokio::select! {
+                biased;
+                () = cluster.closer.close() => {}
+                () = self.env.clock.sleep(CLOSE_MAX.min(grace)) => {}
+            }
         }
         self.shutdown().await;
         ShutdownReport {

@@ -8,7 +8,7 @@
 
 use super::Cluster;
 use leasehold_core::ids::NodeId;
-use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 
 /// The error text for a rejected caller. Other nodes compare it, so it is part of the protocol and must not change.
 pub(super) const NOT_A_MEMBER: &str =
@@ -17,28 +17,15 @@ pub(super) const NOT_A_MEMBER: &str =
 /// The maximum number of rejected callers to remember.
 const REFUSED_MAX: usize = 1024;
 
-/// The roster reads and rejected callers of one incarnation of this node.
-#[derive(Default)]
-pub(super) struct Callers {
-    /// The sequence number of the last roster read that the rebalancer started.
-    begun: u64,
-    /// The sequence number of the last roster read that succeeded.
-    done: u64,
-    /// Callers that were already rejected. Their requests do not trigger another read.
-    refused: BTreeSet<NodeId>,
-}
-
 impl Cluster {
     /// Returns the sequence number for a roster read that is about to start.
     pub(super) fn begin_roster(&self) -> u64 {
-        let callers = &mut self.directory().callers;
-        callers.begun += 1;
-        callers.begun
+        self.rosters_begun.fetch_add(1, Ordering::SeqCst) + 1
     }
 
     /// Wakes the callers that wait for the given roster read. Call this after updating the directory.
     pub(super) fn finish_roster(&self, number: u64) {
-        self.directory().callers.done = number;
+        self.rosters_done.store(number, Ordering::SeqCst);
         self.roster_read.notify_waiters();
     }
 
@@ -49,13 +36,10 @@ impl Cluster {
 
     /// Returns true for a member. An unknown caller waits for a new roster, because it may just have joined.
     pub(super) async fn admits(&self, caller: NodeId) -> bool {
-        let begun = {
-            let callers = &self.directory().callers;
-            if callers.refused.contains(&caller) {
-                return false;
-            }
-            callers.begun
-        };
+        if self.directory().refused.contains(&caller) {
+            return false;
+        }
+        let begun = self.rosters_begun.load(Ordering::SeqCst);
 
         // Request a new read. One that is already in flight may have started before the caller registered.
         self.refresh_roster();
@@ -64,7 +48,7 @@ impl Cluster {
             if self.lists(caller) {
                 return true;
             }
-            if self.directory().callers.done > begun {
+            if self.rosters_done.load(Ordering::SeqCst) > begun {
                 break;
             }
             read.await;
@@ -76,7 +60,7 @@ impl Cluster {
             return true;
         }
 
-        let refused = &mut directory.callers.refused;
+        let refused = &mut directory.refused;
         if refused.len() == REFUSED_MAX {
             refused.pop_first();
         }
@@ -88,5 +72,32 @@ impl Cluster {
             );
         }
         false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::ClusterOptions;
+    use crate::cluster::directory::Directory;
+    use futures::FutureExt;
+    use leasehold_backend::ManualClock;
+    use leasehold_core::time::TimestampMs;
+    use leasehold_link::Pipes;
+    use std::pin::pin;
+    use std::sync::Arc;
+    use uuid::Uuid;
+
+    #[test]
+    fn a_caller_that_waits_while_the_node_registers_again_is_answered_after_the_next_roster() {
+        let network = Pipes::new(Arc::new(ManualClock::new(TimestampMs(0)))).at("here");
+        let cluster = Cluster::new(ClusterOptions::new(network, "here"), Uuid::nil());
+        cluster.finish_roster(cluster.begin_roster());
+        let mut admits = pin!(cluster.admits(NodeId::from_uuid(Uuid::nil())));
+        assert_eq!(admits.as_mut().now_or_never(), None);
+
+        *cluster.directory() = Directory::default();
+        cluster.finish_roster(cluster.begin_roster());
+        assert_eq!(admits.now_or_never(), Some(false));
     }
 }

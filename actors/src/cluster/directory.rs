@@ -6,7 +6,6 @@
 //! view is cleared when the node's [incarnation](crate::node) ends.
 
 use super::Cluster;
-use super::callers::Callers;
 use super::node_info::{NodeInfo, PlacementOverrides};
 use super::peer::{Peer, Reachability, transport_error};
 use super::placement::{self, NodeRole, PlacementTable};
@@ -14,7 +13,7 @@ use leasehold_backend::Owner;
 use leasehold_contract::EngineResult;
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -60,8 +59,8 @@ pub(super) struct Directory {
     pub owner_since: Option<Duration>,
     /// True while this node has no lease, and a peer has shown that the store works for others.
     pub is_shut_out: bool,
-    /// Tracks the roster reads that verify unknown calling nodes, and the callers that were rejected.
-    pub callers: Callers,
+    /// The callers that were rejected. Their requests do not trigger another read of the roster.
+    pub refused: BTreeSet<NodeId>,
 }
 
 impl Directory {

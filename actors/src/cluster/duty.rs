@@ -54,7 +54,7 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
         let cluster = engine.env.cluster.clone()?;
         let mut incarnations = cluster.incarnation.subscribe();
         let mut former_ids = BTreeSet::new();
-        let mut connections = Connections::default();
+        let mut connections = Connections::new(cluster.closer.clone());
         loop {
             let is_new = |incarnation: &Option<Incarnation>| {
                 incarnation.as_ref().is_some_and(|incarnation| !incarnation.ended.is_cancelled())

@@ -71,10 +71,10 @@ use crate::shared::watched::Changes;
 use directory::Directory;
 use leasehold_backend::Roster;
 use leasehold_core::ids::{Homes, NodeId};
-use leasehold_link::Network;
+use leasehold_link::{Closer, Network};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
@@ -155,6 +155,11 @@ pub(crate) struct Cluster {
     wake: Notify,
     /// Wakes the unknown callers that wait for a roster.
     roster_read: Notify,
+    /// The numbers of the last roster read that began, and that succeeded. A caller's wait can outlive the incarnation.
+    rosters_begun: AtomicU64,
+    rosters_done: AtomicU64,
+    /// Closes the connections over which peers call this node's live actors.
+    pub closer: Closer,
     /// Wakes the streams that send updates to peers.
     pub status_changed: Changes,
     /// The last heartbeat's roster, with the monotonic times of request and answer.
@@ -207,6 +212,9 @@ impl Cluster {
             changed: Notify::new(),
             wake: Notify::new(),
             roster_read: Notify::new(),
+            rosters_begun: AtomicU64::new(0),
+            rosters_done: AtomicU64::new(0),
+            closer: Closer::default(),
             status_changed: Changes::default(),
             heard: Mutex::default(),
             doubts_roster: AtomicBool::new(false),

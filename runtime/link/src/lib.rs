@@ -48,7 +48,7 @@ pub use link::{Channel, Link};
 pub use network::{Duplex, Incoming, Network};
 pub use pipes::Pipes;
 pub use respond::{Answer, Handler};
-pub use serve::{Connections, serve};
+pub use serve::{Closer, Connections, serve};
 pub use settings::{CALL_BYTES_MAX, CALLS_MAX, MESSAGE_BYTES_MAX, QUESTIONS_MAX, SUBSCRIPTIONS_MAX};
 #[cfg(feature = "tcp")]
 pub use tcp::Reloading;

@@ -21,6 +21,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tokio_util::task::task_tracker::TaskTrackerToken;
 
 /// The number of connections that may be waiting to authenticate. One more closes the oldest, so silent connections
 /// cannot lock the real nodes out.
@@ -35,7 +38,27 @@ const LASTING_MAX: Duration = Duration::from_mins(10);
 /// The connections that a process has accepted. Dropping this closes them all, and drops every
 /// [`Answer`](crate::Answer).
 #[derive(Debug, Default)]
-pub struct Connections(JoinSet<()>);
+pub struct Connections {
+    tasks: JoinSet<()>,
+    closer: Closer,
+}
+
+/// Closes the connections of [`Channel::Actors`](crate::Channel::Actors) so that no call's outcome stays unknown.
+#[derive(Clone, Debug, Default)]
+pub struct Closer {
+    closing: CancellationToken,
+    /// Counts those connections, and the new ones that may turn out to be such.
+    open: TaskTracker,
+}
+
+impl Closer {
+    /// Refuses new connections and calls. Returns once every caller has got its answers, and has hung up.
+    pub async fn close(&self) {
+        self.closing.cancel();
+        self.open.close();
+        self.open.wait().await;
+    }
+}
 
 /// Like [`Connections::serve`], but closes every connection when it is dropped.
 pub async fn serve(endpoint: Endpoint, handler: Handler) -> Infallible {
@@ -43,12 +66,18 @@ pub async fn serve(endpoint: Endpoint, handler: Handler) -> Infallible {
 }
 
 impl Connections {
+    /// Creates an empty set that `closer` can close.
+    pub fn new(closer: Closer) -> Self {
+        Self { tasks: JoinSet::new(), closer }
+    }
+
     /// Accepts connections for one incarnation, and answers their requests until the future is dropped.
     ///
     /// That closes its connections, except those of [`Channel::Actors`](crate::Channel::Actors).
     /// Each request runs in a task of its own, so a handler's panic breaks only that request.
     pub async fn serve(&mut self, endpoint: Endpoint, handler: Handler) -> Infallible {
-        let server = Arc::new(Server { endpoint, handler, logged: Mutex::default() });
+        let closing = self.closer.closing.clone();
+        let server = Arc::new(Server { endpoint, handler, closing, logged: Mutex::default() });
         // The connections see the sender being dropped. Tokio's `watch` would wake them in random order.
         let (_is_serving, ended) = oneshot::channel();
         let ended = ended.shared();
@@ -57,8 +86,9 @@ impl Connections {
         loop {
             let accepted = server.endpoint.network.accept().await;
             // Remove the tasks that have ended.
-            while self.0.try_join_next().is_some() {}
+            while self.tasks.try_join_next().is_some() {}
             match accepted {
+                Ok(_) if server.closing.is_cancelled() => {}
                 Ok(incoming) => {
                     // A connection drops its receiver once its proof has succeeded or failed, and then no longer counts.
                     unproven.retain(|keep_open| !keep_open.is_canceled());
@@ -67,7 +97,7 @@ impl Connections {
                     }
                     let (keep_open, evicted) = oneshot::channel();
                     unproven.push_back(keep_open);
-                    self.0.spawn(server.clone().run(incoming, evicted, ended.clone()));
+                    self.tasks.spawn(server.clone().run(incoming, evicted, ended.clone(), self.closer.open.token()));
                 }
                 Err(error) => {
                     if let Some(unlogged) = server.may_log(None) {
@@ -87,6 +117,7 @@ impl Connections {
 struct Server {
     endpoint: Endpoint,
     handler: Handler,
+    closing: CancellationToken,
     logged: Mutex<Vec<Logged>>,
 }
 
@@ -107,6 +138,7 @@ impl Server {
         incoming: Incoming,
         evicted: oneshot::Receiver<Infallible>,
         ended: Shared<oneshot::Receiver<Infallible>>,
+        open: TaskTrackerToken,
     ) {
         let is_lasting = AtomicBool::new(false);
         let closing = async {
@@ -118,12 +150,18 @@ impl Server {
         tokio::select! {
             biased;
             () = closing => {}
-            () = self.admit(incoming, evicted, &is_lasting) => {}
+            () = self.admit(incoming, evicted, &is_lasting, open) => {}
         }
     }
 
     /// Authenticates one connection and serves it. `evicted` resolves if newer unproven connections have displaced it.
-    async fn admit(&self, incoming: Incoming, evicted: oneshot::Receiver<Infallible>, is_lasting: &AtomicBool) {
+    async fn admit(
+        &self,
+        incoming: Incoming,
+        evicted: oneshot::Receiver<Infallible>,
+        is_lasting: &AtomicBool,
+        open: TaskTrackerToken,
+    ) {
         // This is the cause to log if the time limit ends the proof.
         let mut refusal = Refusal::Silence;
         let proven = tokio::select! {
@@ -137,8 +175,9 @@ impl Server {
         if let Some((Proven { caller, is_shared }, io)) = proven {
             is_lasting.store(is_shared, Ordering::Relaxed);
             let ended = if is_shared {
-                shared::serve(io, caller, &self.handler).await.map(drop)
+                shared::serve(io, caller, &self.handler, self.closing.clone()).await.map(drop)
             } else {
+                drop(open);
                 self.answer(caller, io).await.map_err(io::Error::other)
             };
             if let Err(error) = ended {

@@ -1,6 +1,6 @@
 //! Sends calls over a [shared stream](super), and gives each answer to the task that waits for it.
 
-use super::frames::{CALL, CANCEL, Outgoing, Reader};
+use super::frames::{CALL, CANCEL, GOODBYE, Outgoing, Reader};
 use crate::connection::{Driver, Protocol};
 use crate::message::Kind;
 use crate::{Duplex, Failure};
@@ -9,13 +9,15 @@ use futures::FutureExt;
 use futures::channel::oneshot;
 use leasehold_platform::background::Background;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use tokio::io::AsyncRead;
 
 type Outcome = Result<Bytes, Failure>;
+
+const STOPPING: &str = "the other node is stopping";
 
 /// The calling end of one connection. Clones share it.
 #[derive(Clone, Default)]
@@ -73,16 +75,37 @@ impl Caller {
 }
 
 impl Shared {
-    /// Passes answers to their calls until the stream fails.
+    /// Passes answers to their calls until the stream fails, or until the last one after a goodbye.
     async fn read_answers(&self, stream: impl AsyncRead + Unpin) -> io::Result<Infallible> {
         let mut reader = Reader::new(stream);
         loop {
             let answer = reader.next(&self.outgoing).await?;
+            let mut calls = self.calls.lock();
+            if answer.frame_type == GOODBYE {
+                calls.end_unstarted(&answer.body);
+            }
             // Nobody waits for the answer to a cancelled call.
-            let reply_to = self.calls.lock().unanswered.remove(&answer.number);
+            let reply_to = calls.unanswered.remove(&answer.number);
+            let is_over = calls.has_ended && calls.unanswered.is_empty();
+            drop(calls);
+
             if let Some(reply_to) = reply_to {
                 drop(reply_to.send(Kind::of_byte(answer.frame_type).outcome(answer.body)));
             }
+            if is_over {
+                return Err(io::Error::other(STOPPING));
+            }
+        }
+    }
+}
+
+impl Calls {
+    /// Accepts no further call, and fails those that a goodbye does not list.
+    fn end_unstarted(&mut self, goodbye: &[u8]) {
+        self.has_ended = true;
+        let started: BTreeSet<_> = goodbye.as_chunks().0.iter().copied().map(u64::from_be_bytes).collect();
+        for (_, reply_to) in self.unanswered.extract_if(.., |number, _| !started.contains(number)) {
+            drop(reply_to.send(Err(Failure::Unsent(STOPPING.into()))));
         }
     }
 }

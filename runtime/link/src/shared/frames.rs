@@ -30,6 +30,8 @@ pub(super) const CANCEL: u8 = 17;
 const PIECE: u8 = 18;
 /// Says that the sender has read one more piece. Its number is 0, which no call has.
 const CONFIRM: u8 = 19;
+/// Says that the server starts no further call. It has the numbers of the calls whose answers may still follow.
+pub(super) const GOODBYE: u8 = 20;
 
 const HEAD_BYTES: usize = 14;
 /// The most bytes of a message in one frame.
@@ -87,6 +89,12 @@ impl Outgoing {
             self.push(CANCEL, "", number, Bytes::new());
         }
         true
+    }
+
+    /// Returns the numbers of the messages that are not completely written.
+    pub fn numbers(&self) -> Vec<u64> {
+        let queue = self.queue.lock();
+        queue.ready.iter().chain(&queue.paused).map(|message| message.number).collect()
     }
 
     /// Drops all messages, and returns their numbers. The other side has received none of them completely.

@@ -12,6 +12,9 @@
 //! Neither side ever stops reading, so a handler that waits delays no other call. Nor does a large message, because it
 //! is cut into pieces that take turns with the other messages.
 //!
+//! A server that is about to close says *goodbye*: it starts no further call, and lists those that it has started. The
+//! caller can then send the others to another node, which it could not after a broken connection.
+//!
 //! Both ends run on the application's runtime, like the actors and their callers. On the node's own thread, nearly every
 //! message would wake another thread, and travel in a packet of its own.
 //!

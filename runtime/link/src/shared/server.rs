@@ -1,10 +1,10 @@
 //! Reads the calls of a [shared stream](super), runs the handler for all of them at once, and writes the answers.
 
-use super::frames::{CANCEL, Outgoing, PIECE_BYTES, Reader, Received};
+use super::frames::{CANCEL, GOODBYE, Outgoing, PIECE_BYTES, Reader, Received};
 use crate::message::Kind;
 use crate::respond::{Content, content, not_single};
 use crate::{Answer, Duplex, Handler};
-use futures::future::{AbortHandle, abortable};
+use futures::future::{AbortHandle, FusedFuture, abortable};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use leasehold_core::ids::NodeId;
@@ -13,11 +13,18 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use tokio::io::AsyncRead;
 use tokio::task::coop::unconstrained;
+use tokio_util::sync::CancellationToken;
 
-/// Serves a connection until it fails. Dropping the future cancels all its calls.
-pub(crate) async fn serve(stream: Box<dyn Duplex>, caller: NodeId, handler: &Handler) -> io::Result<Infallible> {
+/// Serves a connection until it ends, and says goodbye at `closing`. Dropping the future cancels all its calls.
+pub(crate) async fn serve(
+    stream: Box<dyn Duplex>,
+    caller: NodeId,
+    handler: &Handler,
+    closing: CancellationToken,
+) -> io::Result<Infallible> {
     let (handler, background) = (handler.clone(), Background::current());
     let serve = async move {
         let (reader, writer) = tokio::io::split(stream);
@@ -25,7 +32,7 @@ pub(crate) async fn serve(stream: Box<dyn Duplex>, caller: NodeId, handler: &Han
         tokio::select! {
             biased;
             ended = outgoing.write_to(writer) => ended,
-            ended = answer_calls(reader, &outgoing, caller, &handler, &background) => ended,
+            ended = answer_calls(reader, &outgoing, caller, &handler, &background, &closing) => ended,
         }
     };
     Background::current().run_near_application(serve).await
@@ -37,10 +44,12 @@ async fn answer_calls(
     caller: NodeId,
     handler: &Handler,
     background: &Background,
+    closing: &CancellationToken,
 ) -> io::Result<Infallible> {
     let mut reader = Reader::new(stream);
     let mut answers = FuturesUnordered::new();
     let mut running = BTreeMap::<u64, AbortHandle>::new();
+    let mut goodbye = pin!(closing.cancelled().fuse());
     loop {
         let message = tokio::select! {
             biased;
@@ -53,6 +62,11 @@ async fn answer_calls(
                 continue;
             }
             message = reader.next(outgoing) => message?,
+            () = &mut goodbye => {
+                let started = running.keys().copied().chain(outgoing.numbers());
+                outgoing.push(GOODBYE, "", 0, started.flat_map(u64::to_be_bytes).collect());
+                continue;
+            }
         };
 
         let number = message.number;
@@ -61,6 +75,9 @@ async fn answer_calls(
                 Some(call) => call.abort(),
                 None => drop(outgoing.withdraw(number)),
             }
+            continue;
+        }
+        if goodbye.is_terminated() {
             continue;
         }
 

@@ -4,7 +4,9 @@ use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream};
 use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
-use leasehold_link::{Answer, Channel, Endpoint, Failure, Handler, Link, MESSAGE_BYTES_MAX, Network, Pipes, serve};
+use leasehold_link::{
+    Answer, Channel, Closer, Connections, Endpoint, Failure, Handler, Link, MESSAGE_BYTES_MAX, Network, Pipes,
+};
 use leasehold_platform::{Clock, ManualClock, SeededEntropy};
 use std::convert::Infallible;
 use std::fmt::Debug;
@@ -79,6 +81,7 @@ impl Seen {
         match route {
             "echo" => now(Ok(body)),
             "caller" => now(Ok(caller.to_string().into())),
+            "long" => now(Ok(pattern(2 << 20))),
             "huge" => now(Ok(vec![0; MESSAGE_BYTES_MAX + 1].into())),
             "panic" => panic!("the handler panics on purpose"),
             "held" => Answer::One(Box::pin(async move {
@@ -113,6 +116,7 @@ pub struct Pair {
     pub channel: Channel,
     pub seen: Arc<Seen>,
     pub server: JoinHandle<Infallible>,
+    pub closer: Closer,
 }
 
 impl Pair {
@@ -125,8 +129,10 @@ impl Pair {
         let pipes = Pipes::new(clock.clone());
         let (a, b) = (endpoint(pipes.at("a"), clock.clone(), A), endpoint(pipes.at("b"), clock.clone(), B));
         let seen = Seen::new();
-        let server = tokio::spawn(serve(b.clone(), seen.handler()));
-        Self { link: link(a.clone(), B, "b"), channel, clock, pipes, a, b, seen, server }
+        let closer = Closer::default();
+        let (mut connections, served, handler) = (Connections::new(closer.clone()), b.clone(), seen.handler());
+        let server = tokio::spawn(async move { connections.serve(served, handler).await });
+        Self { link: link(a.clone(), B, "b"), channel, clock, pipes, a, b, seen, server, closer }
     }
 
     pub async fn connected() -> Self {

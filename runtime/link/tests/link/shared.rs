@@ -75,6 +75,34 @@ async fn a_broken_connection_tells_written_calls_from_unwritten_ones() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_closing_server_answers_the_calls_that_it_has_started_and_refuses_the_others() {
+    let pair = Pair::connected_on(Channel::Actors).await;
+    let running = pair.spawn("held", HELLO);
+    settle().await;
+    // The goodbye overtakes this answer, whose pieces wait for their confirmation.
+    pair.pipes.cut("b", "a");
+    let answered = pair.spawn("long", HELLO);
+    settle().await;
+    pair.pipes.cut("a", "b");
+    let under_way = pair.spawn("echo", HELLO);
+    settle().await;
+
+    let closer = pair.closer.clone();
+    let closed = tokio::spawn(async move { closer.close().await });
+    settle().await;
+    pair.pipes.heal();
+    assert_unsent(ended(under_way).await, "is stopping");
+    assert!(ended(answered).await == Ok(pattern(2 << 20)));
+    assert_unsent(pair.echo().await, "");
+    assert!(!closed.is_finished());
+
+    pair.seen.release.add_permits(1);
+    assert_eq!(ended(running).await, Ok(HELLO));
+    settle().await;
+    assert_eq!((closed.is_finished(), pair.seen.requests()), (true, 3));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_renewed_link_still_answers_the_calls_under_way() {
     let pair = Pair::on(Channel::Actors);
     let held = pair.spawn("held", HELLO);

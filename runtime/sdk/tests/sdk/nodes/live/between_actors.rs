@@ -100,6 +100,21 @@ async fn tells_arrive_once_although_the_connection_breaks_before_a_request_or_it
 }
 
 #[tokio::test(start_paused = true)]
+async fn tells_that_are_under_way_to_a_node_as_it_stops_go_to_the_next_owner() {
+    let rig = Rig::start(2).await;
+    let world = serve_with(&rig, |builder| builder.method(SEND_NOTES, send_notes));
+    let [sender, receiver] = [0, 1].map(|node| key_on(&rig.nodes[node], "key"));
+    probe(&rig.nodes[0], &receiver).tell(WORK, 0).await.unwrap();
+    rig.pipes.delay(&rig.nodes[0].address, &rig.nodes[1].address, 700);
+
+    // The grace period is too short for a handover, and ends before the tells arrive.
+    probe(&rig.nodes[0], &sender).ask(SEND_NOTES, (receiver, 500)).await.unwrap();
+    rig.nodes[1].engine.shutdown_gracefully(SECOND / 10).await;
+    pass(20 * SECOND).await;
+    assert_eq!(notes(&world), (0..500).collect::<Vec<_>>());
+}
+
+#[tokio::test(start_paused = true)]
 async fn tells_keep_their_order_past_a_full_mailbox_and_a_move() {
     for moves in [false, true] {
         let (rig, mut options) = (Rig::start(3).await, ActorOptions::default());
