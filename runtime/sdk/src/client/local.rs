@@ -206,9 +206,7 @@ impl Target for Local {
         let creates = [place(&self.engine, submission, None)?];
 
         let mut replies = self.create_all(&creates, key_guards, |mut one| self.create_one(one.remove(0))).await;
-        if can_resend {
-            lost_response::resolve(&self.engine, &creates, &mut replies).await;
-        }
+        lost_response::resolve(&self.engine, &creates, &[can_resend], &mut replies).await;
         replies.remove(0).map(created)
     }
 
@@ -219,15 +217,15 @@ impl Target for Local {
     async fn create_batch(&self, mut submissions: Vec<Draft>) -> Vec<EngineResult<Created>> {
         let key_guards = self.order.enter(&submissions).await;
         encode_all(self, &mut submissions).await;
-        let can_resend = submissions.iter().all(lost_response::can_resend);
+        let can_resend: Vec<_> = submissions.iter().map(lost_response::can_resend).collect();
         let runs = self.engine.env().new_executions.for_batch(submissions.len());
         let placed = submissions.into_iter().map(|submission| place(&self.engine, submission, runs.as_ref()));
         let (commands, places) = sendable(placed);
+        let can_resend: Vec<_> =
+            places.iter().zip(can_resend).filter_map(|(at, can)| at.is_ok().then_some(can)).collect();
 
         let mut replies = self.create_all(&commands, key_guards, |many| self.create_many(many)).await;
-        if can_resend {
-            lost_response::resolve(&self.engine, &commands, &mut replies).await;
-        }
+        lost_response::resolve(&self.engine, &commands, &can_resend, &mut replies).await;
         in_order(places, replies.into_iter().map(|reply| reply.map(created)))
     }
 

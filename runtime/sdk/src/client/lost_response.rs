@@ -36,10 +36,11 @@ fn is_kept(create: &CreateExecution, now: TimestampMs) -> bool {
 /// Resends each submission whose result is `outcome_unknown`, and replaces that result once a resend succeeds.
 ///
 /// The error of a resend says nothing about the first try, so it replaces nothing. The boolean in `creates` is true if
-/// the id was generated for the first try.
+/// the id was generated for the first try. `can_resend` has the result of [`can_resend`] for each submission.
 pub(super) async fn resolve(
     engine: &EngineHandle,
     creates: &[(CreateExecution, bool)],
+    can_resend: &[bool],
     results: &mut [EngineResult<CreateOutcome>],
 ) {
     // A response can be lost only between the nodes of a cluster.
@@ -48,7 +49,7 @@ pub(super) async fn resolve(
             biased;
             () = engine.ended() => {}
             () = engine.env().clock.sleep(RESEND_MAX) => {}
-            () = Box::pin(resend(engine, creates, results)) => {}
+            () = Box::pin(resend(engine, creates, can_resend, results)) => {}
         }
     }
 }
@@ -62,13 +63,14 @@ fn is_unknown(result: &EngineResult<CreateOutcome>) -> bool {
 async fn resend(
     engine: &EngineHandle,
     creates: &[(CreateExecution, bool)],
+    can_resend: &[bool],
     results: &mut [EngineResult<CreateOutcome>],
 ) {
     let now = engine.env().clock.now();
     let mut backoff = Backoff::new(RESEND_MAX);
     loop {
-        let unknown: Vec<_> =
-            (0..results.len()).filter(|at| is_unknown(&results[*at]) && is_kept(&creates[*at].0, now)).collect();
+        let is_due = |at: &usize| can_resend[*at] && is_unknown(&results[*at]) && is_kept(&creates[*at].0, now);
+        let unknown: Vec<_> = (0..results.len()).filter(is_due).collect();
         if unknown.is_empty() || !backoff.wait(&ClockTimer(&*engine.env().clock), None).await {
             return;
         }

@@ -26,7 +26,9 @@ async fn a_submission_runs_once_when_its_owner_stalls_or_crashes_before_respondi
         }
         rig.pipes.cut(&rig.nodes[1].address, &node.address);
         let singles = join_all((20..40).map(|number| submission(number).send()));
-        let batch = node.client.submit_many((40..60).map(submission));
+        // A debounced submission is never resent, which must not keep the others of its batch from it.
+        let debounced = node.client.submit("other", "").debounce("key", Duration::from_secs(1));
+        let batch = node.client.submit_many((40..60).map(submission).chain([debounced]));
         let outage = async {
             pass(Duration::from_secs(3)).await;
             if crashes {
@@ -35,7 +37,7 @@ async fn a_submission_runs_once_when_its_owner_stalls_or_crashes_before_respondi
             rig.pipes.heal();
         };
         let (singles, batch, ()) = join3(singles, batch, outage).await;
-        for submitted in singles.into_iter().chain(batch) {
+        for submitted in singles.into_iter().chain(batch.into_iter().take(20)) {
             assert!(!submitted.unwrap().duplicate);
         }
 
