@@ -104,12 +104,15 @@ async fn tells_that_are_under_way_to_a_node_as_it_stops_go_to_the_next_owner() {
     let rig = Rig::start(2).await;
     let world = serve_with(&rig, |builder| builder.method(SEND_NOTES, send_notes));
     let [sender, receiver] = [0, 1].map(|node| key_on(&rig.nodes[node], "key"));
-    probe(&rig.nodes[0], &receiver).tell(WORK, 0).await.unwrap();
+    probe(&rig.nodes[0], &sender).ask(WORK, 0).await.unwrap();
     rig.pipes.delay(&rig.nodes[0].address, &rig.nodes[1].address, 700);
 
-    // The grace period is too short for a handover, and ends before the tells arrive.
+    // The grace period is too short for a handover, and the node is gone before the tells arrive.
+    let began = Instant::now();
     probe(&rig.nodes[0], &sender).ask(SEND_NOTES, (receiver, 500)).await.unwrap();
     rig.nodes[1].engine.shutdown_gracefully(SECOND / 10).await;
+    assert!(began.elapsed().as_millis() < 700);
+
     pass(20 * SECOND).await;
     assert_eq!(notes(&world), (0..500).collect::<Vec<_>>());
 }
