@@ -181,7 +181,8 @@ async fn give(
             offer.partitions.iter().copied(),
         );
     }
-    let mut accepted = member.within(OFFER_MAX, peer.ask(&offer)).await.ok_or(timed_out("offer", OFFER_MAX))??;
+    let mut accepted =
+        member.within(OFFER_MAX, peer.ask(&offer)).await.ok_or(timed_out("offer_partitions", OFFER_MAX))??;
     accepted.retain(|at| offer.partitions.contains(at));
     let began = member.now();
     #[cfg(any(test, feature = "chaos"))]
@@ -227,7 +228,7 @@ async fn hand_over(member: &Member, peer: &Peer, go: Go, began: Duration) -> Eng
     }
 
     let timeout = STEP.current(member.env());
-    let taken = member.within(timeout, peer.ask(&go)).await.ok_or(timed_out("go", timeout))??;
+    let taken = member.within(timeout, peer.ask(&go)).await.ok_or(timed_out("hand_over_partitions", timeout))??;
     member.cluster.learn(taken.iter().map(|held| held.by(peer.node)));
 
     let pause = member.now().saturating_sub(began);
