@@ -35,7 +35,8 @@ pub(super) async fn run(member: &Arc<Member>) {
     let mut fetches = member.dispatcher.join(member.cluster.status_changed.clone());
     while let Some(Fetch { node, worker, spec, credits, floors, position, sink }) = fetches.recv().await {
         let owned = member.clone();
-        member.incarnation.tasks.spawn(Role::Peer, async move {
+        // The claim outlives the incarnation, so that it can still requeue the tasks of a lost response.
+        member.env().tasks.spawn(Role::Peer, async move {
             // If the work may have a quota, wait for the claims of a higher priority in the admission queue.
             if let Some((position, rank)) = &position {
                 position.follow(&*owned.env().clock, *rank).await;

@@ -295,6 +295,10 @@ pub(crate) fn undelivered(router: &Router, claimed: &ClaimedExecution) -> Comman
     SettleDelivery { execution_id, fence, is_delivered: false }.into_command()
 }
 
+/// The time for which a give-back is retried while its partition has no owner, as after a restart of the store.
+const GIVE_BACK_MAX: Duration = Duration::from_secs(30);
+const GIVE_BACK_PAUSE: Duration = Duration::from_millis(500);
+
 /// Returns claimed tasks to their queue.
 pub(crate) fn give_back(router: &Router, tasks: Vec<Task>) {
     if tasks.is_empty() {
@@ -311,9 +315,16 @@ pub(crate) fn give_back(router: &Router, tasks: Vec<Task>) {
         let command = undelivered(&router, &task.claimed);
         let execution_id = task.claimed.execution_id;
         scope.spawn(Role::Request, async move {
+            let env = router.env();
+            let until = env.clock.monotonic() + GIVE_BACK_MAX;
             // `false` says that the command's ids are not newly generated, so the partition must look them up.
-            if let Err(error) = router.submit_command(command, false).await {
+            while let Err(error) = router.submit_command(command.clone(), false).await {
                 tracing::debug!(%execution_id, %error, "could not requeue an undelivered task");
+                let may_pass = error.is_retryable() || matches!(error, EngineError::OutcomeUnknown { .. });
+                if !may_pass || env.terms.node_ended.is_set() || env.clock.monotonic() >= until {
+                    break;
+                }
+                env.clock.sleep(GIVE_BACK_PAUSE).await;
             }
         });
     }

@@ -5,7 +5,8 @@
 //! committer takes no more staged changes.
 
 use super::phase::Phase;
-use crate::write::partition::commit::release::answer;
+use crate::write::delivery::give_back;
+use crate::write::partition::commit::release::{Release, answer};
 use crate::write::partition::parked::Parked;
 use crate::write::partition::state::State;
 use leasehold_core::error::EngineError;
@@ -22,8 +23,11 @@ impl State {
     fn fail_everything(&mut self) {
         let error = EngineError::PartitionUnavailable { partition: self.partition.index, retry_after_ms: 100 };
 
-        for release in self.commit.waiting.take_all() {
-            // Staged changes may or may not have reached the store.
+        for mut release in self.commit.waiting.take_all() {
+            // Staged changes may or may not have reached the store. If a claim has, no worker knows of its leases.
+            if let Release::Tasks { tasks, .. } = &mut release {
+                give_back(&self.router, std::mem::take(tasks));
+            }
             release.fail(&EngineError::OutcomeUnknown { op: "commit" });
         }
 

@@ -3,6 +3,7 @@
 use crate::nodes::rig::{Node, PATIENCE, Rig, pass, until};
 use leasehold_sdk::FleetState::{self, Claiming, Paused, Standby, Stopped};
 use leasehold_sdk::{FleetReport, Json, Worker, WorkerBuilder};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// Starts a worker on each node. Its lane has its name, and its handler returns the node's number.
@@ -93,4 +94,35 @@ async fn a_single_fleet_on_a_frozen_node_stands_by_before_the_next_claims() {
     rig.freeze(first);
     until("the other claims", || claims(1 - first)).await;
     assert!(!claims(first));
+}
+
+#[tokio::test(start_paused = true)]
+async fn tasks_that_are_being_claimed_as_the_store_restarts_do_not_wait_for_their_leases() {
+    const TASK: leasehold_sdk::TaskDef<u32> = leasehold_sdk::TaskDef::new("task");
+    for seed in 0..8 {
+        let rig = Rig::start(2).await;
+        let node = &rig.nodes[0];
+        let submissions =
+            (0..200).map(|number| node.client.submit_task(TASK, &number).idempotency_key(number.to_string()).untyped());
+        assert!(node.client.submit_many(submissions).await.iter().all(Result::is_ok));
+        rig.slow_commits(seed);
+        rig.pipes.delay(&rig.nodes[1].address, &node.address, 100);
+
+        // The only worker claims on both nodes.
+        let runs = Arc::new(Mutex::new(Vec::new()));
+        let recorded = runs.clone();
+        let task = move |number: u32| {
+            recorded.lock().unwrap().push(number);
+            pass(Duration::from_millis(100))
+        };
+        WorkerBuilder::embedded(node.engine.clone()).slots(16).task(TASK, task).start().await.unwrap();
+        pass(Duration::from_millis(300 + seed * 170)).await;
+        rig.restart_store().await;
+
+        // A worker's lease lasts 30 seconds.
+        pass(Duration::from_secs(25)).await;
+        runs.lock().unwrap().sort_unstable();
+        let runs = runs.lock().unwrap().clone();
+        assert_eq!(runs, (0..200).collect::<Vec<_>>(), "seed {seed}");
+    }
 }

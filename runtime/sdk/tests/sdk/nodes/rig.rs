@@ -8,7 +8,7 @@ use leasehold_backend::{Clock, SeededEntropy};
 use leasehold_core::partition::{Partition, PartitionConfig, PartitionFamily};
 use leasehold_core::time::TimestampMs;
 use leasehold_link::Pipes;
-use leasehold_memory::{MemoryBackend, MemoryStore};
+use leasehold_memory::{MemoryBackend, MemoryStore, Rates};
 use leasehold_sdk::Client;
 use leasehold_sdk::live::LiveError;
 use std::pin::Pin;
@@ -141,6 +141,14 @@ impl Rig {
     pub fn freeze(&self, node: usize) {
         self.nodes[node].backend.freeze();
         self.pipes.freeze(&self.nodes[node].address);
+    }
+
+    /// Delays most commits by up to 300 ms, before or after they are applied.
+    pub fn slow_commits(&self, seed: u64) {
+        let rates = Rates { commit_delay: 0.9, delay_ms_max: 300, ..Rates::NONE };
+        for node in &self.nodes {
+            node.backend.faults().random(rates, Arc::new(SeededEntropy::new(seed)));
+        }
     }
 
     /// Ends every node's lease, as a restart of PostgreSQL does.
