@@ -5,7 +5,7 @@
 //! | Bytes | Field |
 //! |---:|---|
 //! | 1 | The type of the frame |
-//! | 1 | The length of the route, which only a call has |
+//! | 1 | The length of the route. Only a call has one, and a piece has the number of bytes left in its place |
 //! | 8 | The number of the call |
 //! | 4 | The length of the message's bytes in this frame |
 //!
@@ -151,13 +151,15 @@ impl Outgoing {
                 queue.paused.push_back(message);
                 continue;
             }
-            let (frame_type, route) = if is_last { (message.frame_type, message.route) } else { (PIECE, "") };
+            let left = (message.rest.len() as u32).to_be_bytes();
+            let (frame_type, route) =
+                if is_last { (message.frame_type, message.route.as_bytes()) } else { (PIECE, &left[..]) };
 
             buffer.put_u8(frame_type);
             buffer.put_u8(route.len() as u8);
             buffer.put_u64(message.number);
             buffer.put_u32(length as u32);
-            buffer.put_slice(route.as_bytes());
+            buffer.put_slice(route);
             buffer.put_slice(&message.rest[..length]);
 
             if !is_last {
@@ -239,7 +241,10 @@ impl<R: AsyncRead + Unpin> Reader<R> {
     /// Adds a frame to the earlier pieces of its message. Returns the message if this was its last frame.
     fn complete(&mut self, mut frame: Received) -> io::Result<Option<Received>> {
         if frame.frame_type == PIECE {
-            let pieces = self.incomplete.entry(frame.number).or_default();
+            // Growing the buffer would copy megabytes at once, and hold up the other messages meanwhile.
+            let left = frame.route.try_get_u32().map_err(io::Error::other)? as usize;
+            let pieces =
+                self.incomplete.entry(frame.number).or_insert_with(|| Vec::with_capacity(left.min(MESSAGE_BYTES_MAX)));
             pieces.extend_from_slice(&frame.body);
             let fits = pieces.len() <= MESSAGE_BYTES_MAX;
             return if fits { Ok(None) } else { Err(io::Error::other(crate::message::too_large("message"))) };
