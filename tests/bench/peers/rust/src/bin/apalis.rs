@@ -87,7 +87,7 @@ impl Store {
         match self {
             Self::Valkey(connection) => {
                 let (mut connection, keys) = (connection.clone(), apalis_redis::Config::default().queue(queue));
-                Ok((connection.hlen(keys.job_data_hash()).await?, connection.scard(keys.done_jobs_set()).await?))
+                Ok((connection.hlen(keys.job_data_hash()).await?, connection.zcard(keys.done_jobs_set()).await?))
             }
             Self::Sqlite(pool) => {
                 let sql = "SELECT count(*), count(*) FILTER (WHERE status = 'Done') FROM Jobs WHERE job_type = ?";
