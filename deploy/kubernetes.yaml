@@ -48,7 +48,7 @@ spec:
         - {name: tmp, emptyDir: {}}
       containers:
         - name: leasehold
-          image: registry.example/leasehold:0.6.0
+          image: registry.example/leasehold:0.7.0
           command: [leasehold, serve]
           securityContext:
             allowPrivilegeEscalation: false

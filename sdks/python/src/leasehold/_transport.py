@@ -23,7 +23,7 @@ from ._overload import advised_pause as advised_pause
 from ._values import Json, dumps
 from .errors import LeaseholdError, OutcomeUnknown, Refused, Unreachable
 
-VERSION = "0.6.0"
+VERSION = "0.7.0"
 
 DEADLINE = 30
 """The seconds that one address has to answer."""

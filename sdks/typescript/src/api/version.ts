@@ -5,7 +5,7 @@
 import { hasFault, isRefused, Refused } from "../core/errors.js";
 import type { CallOptions, Connection } from "./connection.js";
 
-export const VERSION = "0.6.0";
+export const VERSION = "0.7.0";
 
 /** Throws a `Refused` with the code `server_too_old` if the server is older. Patch versions do not count. */
 export async function checkVersion(connection: Connection, options?: CallOptions): Promise<void> {
