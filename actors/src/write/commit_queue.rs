@@ -7,6 +7,9 @@
 //! A partition announces its slot once that contains changes. The slot goes to the lowest-numbered idle committer that
 //! the store allows for its partition, so concurrent changes share a batch. That committer leaves part of a large batch
 //! to the other idle ones. A slot is not tied to one committer, but a partition has at most one commit in flight.
+//!
+//! Under load, many committers would each take a few rows, and the fixed cost of a commit would dominate. So the number
+//! of *large* batches in flight is limited to one more than the engine has threads. Changes collect in the meantime.
 
 use crate::write::slot::Slot;
 use leasehold_core::error::EngineError;
@@ -21,6 +24,9 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// The minimum number of rows per committer when a large batch is split.
 const SHARE_ROWS_MIN: usize = 256;
+
+/// The minimum number of rows in a large batch.
+const LARGE_ROWS: usize = 64;
 
 /// The outcome of a partition's commit.
 #[derive(Clone, Debug, PartialEq)]
@@ -86,12 +92,20 @@ struct Committers {
     idle: BTreeSet<usize>,
     /// The partitions that are part of a running commit.
     in_flight: BTreeSet<Partition>,
+    /// The indexes of the committers that have a large batch.
+    large: BTreeSet<usize>,
+    /// While so many of the committers for a slot have a large batch, the slot waits.
+    large_max: usize,
 }
 
 impl Committers {
-    /// Returns the committer that should take a slot now. `None` if all are busy or its partition is in a commit.
+    /// Returns the committer that should take a slot now. `None` if the slot must wait.
     fn taker(&self, slot: &Announced) -> Option<usize> {
-        self.idle.range(slot.committers.clone()).next().copied().filter(|_| !self.in_flight.contains(&slot.partition))
+        let is_saturated = self.large.range(slot.committers.clone()).count() >= self.large_max;
+        if is_saturated || self.in_flight.contains(&slot.partition) {
+            return None;
+        }
+        self.idle.range(slot.committers.clone()).next().copied()
     }
 }
 
@@ -138,10 +152,17 @@ impl CommitterHandle {
 impl CommitQueue {
     /// Creates a queue for `count` committers. Call it on the engine's runtime.
     pub fn new(count: usize) -> (Arc<Self>, CommitterHandle) {
-        let state = Mutex::new((Committers { idle: (0..count).collect(), in_flight: BTreeSet::new() }, Vec::new()));
+        let threads = Handle::current().metrics().num_workers();
+        let committers = Committers {
+            idle: (0..count).collect(),
+            in_flight: BTreeSet::new(),
+            large: BTreeSet::new(),
+            large_max: threads + 1,
+        };
+        let state = Mutex::new((committers, Vec::new()));
         let wakers = (0..count).map(|_| Notify::new()).collect();
         let closed = CancellationToken::new();
-        let deciders = Arc::new(Semaphore::new(Handle::current().metrics().num_workers()));
+        let deciders = Arc::new(Semaphore::new(threads));
         let queue = Arc::new(Self { state, wakers, closed: closed.clone(), deciders });
         (queue.clone(), CommitterHandle { queue, _open: Arc::new(closed.drop_guard()) })
     }
@@ -182,18 +203,19 @@ impl CommitQueue {
             idle = committers.idle.range(own.committers.clone()).count();
         }
         let shares = idle.min(rows / SHARE_ROWS_MIN);
-        let mut rows_left = if shares > 1 { rows / shares } else { usize::MAX };
+        let rows_max = if shares > 1 { rows / shares } else { usize::MAX };
 
         let mut size = 0;
+        let mut rows_taken = 0;
         let taken = waiting.extract_if(.., |slot| {
-            if rows_left == 0 || committers.taker(slot) != Some(committer) {
+            if rows_taken >= rows_max || committers.taker(slot) != Some(committer) {
                 return false;
             }
             let is_first = size == 0;
             size += slot.client.slot.size();
             let takes = is_first || size <= allowance;
             if takes {
-                rows_left = rows_left.saturating_sub(slot.client.slot.rows());
+                rows_taken += slot.client.slot.rows();
                 committers.in_flight.insert(slot.partition);
             }
             takes
@@ -202,6 +224,9 @@ impl CommitQueue {
 
         // Once this committer is busy, the remaining slots belong to the next idle one.
         committers.idle.remove(&committer);
+        if rows_taken >= LARGE_ROWS {
+            committers.large.insert(committer);
+        }
         self.wake(committers, waiting);
         taken
     }
@@ -210,6 +235,7 @@ impl CommitQueue {
     pub fn finish(&self, committer: usize, partitions: &[Partition]) {
         let (committers, waiting) = &mut *self.state.lock();
         committers.idle.insert(committer);
+        committers.large.remove(&committer);
         for partition in partitions {
             committers.in_flight.remove(partition);
         }

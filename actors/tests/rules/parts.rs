@@ -162,6 +162,26 @@ async fn a_large_batch_is_spread_over_the_idle_committers_and_a_small_one_is_not
 }
 
 #[tokio::test]
+async fn a_commit_waits_while_two_large_ones_are_in_flight_but_not_for_one() {
+    for (held, passes) in [(1, true), (2, false)] {
+        let node = with_four_committers().await;
+        for partition in 0..held {
+            node.plan.next_commit(CommitFault::DelayBefore(1000));
+            let creates = (0..32).map(|_| node.create_args(ExecutionId::from_parts(partition, node.entropy.uuid())));
+            let (engine, creates) = (node.engine.clone(), creates.collect());
+            drop(spawn(async move { engine.create_executions(creates).await.unwrap() }));
+            settle().await;
+        }
+
+        let create = begin_create(&node, 7);
+        settle().await;
+        assert_eq!(create.is_finished(), passes, "{held} held");
+        node.clock.advance(1000);
+        create.await.unwrap();
+    }
+}
+
+#[tokio::test]
 async fn the_store_gets_the_first_large_batch_before_the_others_are_decided() {
     for (each, first_commit) in [(31, 8), (32, 1)] {
         let node = Fixture::with(|options| options.partitions.num_flow_partitions = 8).await;

@@ -15,7 +15,7 @@ const AHEAD: Duration = Duration::from_millis(50);
 const MEAN_MAX: Duration = Duration::from_millis(10);
 
 /// The maximum number of tasks in an adaptive prefetch.
-const TASKS_MAX: u32 = 512;
+const TASKS_MAX: u32 = 1024;
 
 /// The maximum total payload size of an adaptive prefetch.
 pub const PREFETCH_BYTES_MAX: usize = 4 << 20;
@@ -81,7 +81,7 @@ mod tests {
         };
         assert_eq!(after(0, 0, 0, 16), 0);
         assert_eq!(after(7, 0, 0, 16), 7, "as many as have finished");
-        assert_eq!(after(1000, 0, 1024, 16), 512);
+        assert_eq!(after(2000, 0, 1024, 16), 1024);
         assert_eq!(after(1000, 10_000, 1024, 16), 80, "50 ms of work");
         assert_eq!(after(1000, 10_001, 1024, 16), 0);
         assert_eq!(after(1000, 0, 1 << 20, 16), 4);

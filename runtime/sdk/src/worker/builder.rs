@@ -203,7 +203,7 @@ impl WorkerBuilder {
     /// A task with a timeout waits only under the default, and only if the timeout is at least 10 s.
     /// `count` is at most [`SLOTS_MAX`](crate::SLOTS_MAX).
     ///
-    /// The default holds at most 512 tasks or 4 MiB, and nothing if the worker has one slot. If a task has waited
+    /// The default holds at most 1,024 tasks or 4 MiB, and nothing if the worker has one slot. If a task has waited
     /// 250 ms for a slot, the worker gives all its prefetched tasks back.
     ///
     /// With an explicit count, urgent tasks skip the worker's queue as soon as it has capacity to claim them, and a

@@ -17,6 +17,9 @@ use leasehold_fleet::PREFETCH_BYTES_MAX;
 /// and take all of the worker's slots.
 const PRIORITY_TAIL: usize = 128;
 
+/// The most executions in a claim for a prefetch. A large batch puts as many into one partition.
+const LONG_CLAIM: u32 = 128;
+
 impl Worker {
     /// Returns true if the worker enforces timeouts itself. Any other prefetches only plain tasks of a single priority.
     fn enforces_timeouts(&self) -> bool {
@@ -97,12 +100,15 @@ impl Board {
         if room.is_closed() || !self.has_room() {
             return None;
         }
-        if !self.prefetch_band(worker).is_some_and(|best| self.is_clear_of_tail(worker, best)) {
+        let Some(best) = self.prefetch_band(worker).filter(|best| self.is_clear_of_tail(worker, *best)) else {
             self.prefetching.remove(&key);
             return None;
-        }
+        };
 
+        // A long claim could take the whole tail of a priority, so it needs a backlog without less urgent work.
+        let is_last = self.summaries.ends_with(&worker.spec.lanes, &worker.spec.capabilities, best);
+        let most = if is_last { LONG_CLAIM } else { claim_batch };
         let Choice::Home(turn, floor) = self.choose(key)? else { return None };
-        self.claim(key, &turn, floor, claim_batch)
+        self.claim(key, &turn, floor, most)
     }
 }

@@ -173,6 +173,14 @@ fn a_prefetch_stops_at_a_summary_that_needs_a_slot_and_passes_none() {
 }
 
 #[test]
+fn only_a_prefetch_makes_long_claims() {
+    let mut board = Board::default();
+    board.set_summary(Partition::flow(0), group(), Some(QueueSummary::of(0, 300)));
+    let _sink = open_ahead(&mut board, 1, 20);
+    assert_eq!(matched(&mut board, 16), [(1, 0, 16), (1, 0, 4), (1, 0, 100)]);
+}
+
+#[test]
 fn a_prefetch_rests_without_a_backlog_or_a_wish() {
     let mut board = Board::default();
     let _sink = open_ahead(&mut board, 1, 1);

@@ -8,17 +8,20 @@
 //! Summaries list their first executions as run-length encoded ranks, so a run here is a pair of a rank and a count.
 //! The horizon is computed after the [summaries](super) have chosen the queue and partition whose turn it is.
 //!
-//! A task can also overtake the tasks that workers have prefetched, up to 512 for each worker. If a worker has a free
-//! slot, a task can also overtake those that the node is still loading from the store.
+//! A task can also overtake the tasks that workers have prefetched, up to 1,024 for each worker. If a worker has a
+//! free slot, a task can also overtake those that the node is still loading from the store.
 
 use super::{NextQueue, Summaries};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::partition::Partition;
 use std::collections::BinaryHeap;
 
-/// The most executions that a claim may overtake. With the 512 tasks in a worker's prefetch, a task then starts fewer
-/// than 1,000 places early.
+/// The most executions that a claim may overtake. With the 1,024 tasks in a worker's prefetch, a task then starts fewer
+/// than 1,500 places early.
 const PASSED_MAX: usize = 400;
+
+/// A partition with more executions in memory is *dense*. That is fewer than its first scan reads.
+const DENSE: u32 = 16;
 
 /// A cached horizon is reused for this many credits. That is safe, because claims only move the true horizon back.
 const REUSED_FOR: u32 = 128;
@@ -39,11 +42,11 @@ impl Summaries {
     pub fn horizon(&self, turn: &NextQueue, offered: &CapabilitySet, credits: u32) -> i64 {
         let Some(group) = self.group(&turn.group) else { return i64::MAX };
 
-        // Also stop where another partition's part in memory ends, if that part has more executions than this claim
-        // takes. Such a partition may have thousands more in the store, which the horizon has not counted.
+        // Also stop where another partition's part in memory ends, if that part is dense, or has more executions than
+        // this claim takes. Such a partition may have thousands more in the store, which the horizon has not counted.
         let is_denser = |other: &Partition| {
             *other != turn.partition
-                && group.by_partition.get(other).is_some_and(|summary| summary.count() > credits as usize)
+                && group.by_partition.get(other).is_some_and(|summary| summary.count() > credits.min(DENSE) as usize)
         };
         let mut unread = group.unread.range((turn.rank, Partition::flow(0))..);
         let read_until = unread.find(|(_, other)| is_denser(other)).map_or(i64::MAX, |(rank, _)| *rank);
