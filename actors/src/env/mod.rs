@@ -131,7 +131,7 @@ pub struct EngineOptions {
     pub permit_wait: Duration,
     /// After this long an undecided command is dropped.
     pub command_deadline: Duration,
-    /// The most executions that one claim takes from one partition.
+    /// The most executions that one claim takes from one partition. A claim for a prefetch may take up to 128.
     pub claim_batch: u32,
     /// The most rows that one commit writes for one partition.
     pub commit_rows: usize,

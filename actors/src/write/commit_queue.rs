@@ -25,7 +25,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 /// The minimum number of rows per committer when a large batch is split.
 const SHARE_ROWS_MIN: usize = 256;
 
-/// The minimum number of rows in a large batch.
+/// A batch with at least this many rows counts toward the limit on large batches in flight.
 const LARGE_ROWS: usize = 64;
 
 /// The outcome of a partition's commit.

@@ -20,7 +20,8 @@ use std::collections::BinaryHeap;
 /// than 1,500 places early.
 const PASSED_MAX: usize = 400;
 
-/// A partition with more executions in memory is *dense*. That is fewer than its first scan reads.
+/// A partition is *dense* if it has more than this many executions in memory. The number is below the length of a
+/// queue's first scan, so that a long claim also stops where another partition's first scan has ended.
 const DENSE: u32 = 16;
 
 /// A cached horizon is reused for this many credits. That is safe, because claims only move the true horizon back.
