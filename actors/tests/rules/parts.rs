@@ -165,11 +165,12 @@ async fn a_large_batch_is_spread_over_the_idle_committers_and_a_small_one_is_not
 async fn a_commit_waits_while_two_large_ones_are_in_flight_but_not_for_one() {
     for (held, passes) in [(1, true), (2, false)] {
         let node = with_four_committers().await;
+        let mut batches = Vec::new();
         for partition in 0..held {
             node.plan.next_commit(CommitFault::DelayBefore(1000));
             let creates = (0..32).map(|_| node.create_args(ExecutionId::from_parts(partition, node.entropy.uuid())));
             let (engine, creates) = (node.engine.clone(), creates.collect());
-            drop(spawn(async move { engine.create_executions(creates).await.unwrap() }));
+            batches.push(spawn(async move { engine.create_executions(creates).await.unwrap() }));
             settle().await;
         }
 
@@ -178,6 +179,9 @@ async fn a_commit_waits_while_two_large_ones_are_in_flight_but_not_for_one() {
         assert_eq!(create.is_finished(), passes, "{held} held");
         node.clock.advance(1000);
         create.await.unwrap();
+        for batch in batches {
+            assert!(batch.await.unwrap().iter().all(Result::is_ok));
+        }
     }
 }
 
