@@ -114,8 +114,8 @@ impl State {
     /// Reads the next executions of a group. `bytes` is the estimated size of each.
     pub(crate) fn read_next(&mut self, group: &ReadyGroup, bytes: usize) {
         // `share` is the size of this group's buffer in bytes, and `allowance` the current size limit of one load.
-        // Leave two fifths of the buffer for scanned records further back in the queue.
-        let room = (self.generation.backlog.share() * 3 / 5).min(self.env.loads.allowance.size());
+        // Leave half of the buffer for scanned records further back in the queue.
+        let room = (self.generation.backlog.share() / 2).min(self.env.loads.allowance.size());
         let depth = (room / bytes).min(DEPTH_MAX);
 
         let mut unasked = Vec::new();

@@ -125,7 +125,10 @@ impl<K: Ord + Copy> Window<K> {
     /// Adds a key for a change that is staged in `commit`.
     pub fn insert(&mut self, key: K, commit: u64) {
         self.log.push_back(Logged { commit, key, present: true });
-        self.insert_if_covered(key);
+        if self.covers(key) {
+            self.entries.insert(key);
+            self.trim();
+        }
     }
 
     /// Notes that a staged change removed a key.
@@ -134,13 +137,16 @@ impl<K: Ord + Copy> Window<K> {
         self.entries.remove(&key);
     }
 
-    /// Inserts a key unless it is beyond the edge. If the window overflows, drops its last key and moves the edge back.
-    fn insert_if_covered(&mut self, key: K) {
-        if !self.complete && self.edge.is_none_or(|edge| key > edge) {
-            return;
-        }
-        self.entries.insert(key);
-        if self.entries.len() > self.capacity {
+    /// Returns true if the window holds the part of the index in which a key lies.
+    fn covers(&self, key: K) -> bool {
+        self.complete || self.edge.is_some_and(|edge| key <= edge)
+    }
+
+    /// Drops the keys beyond the capacity, and moves the edge back.
+    ///
+    /// It waits for a running scan. That scan continues from the old edge, and would skip the dropped keys.
+    fn trim(&mut self) {
+        while !self.scanning && self.entries.len() > self.capacity {
             self.entries.pop_last();
             self.complete = false;
             self.edge = self.entries.last().copied();
@@ -157,9 +163,12 @@ impl<K: Ord + Copy> Window<K> {
         }
     }
 
-    /// Starts a scan if the window is at most a quarter full. Returns the cursor and the number of keys to read.
+    /// Starts a scan if the window is at most five eighths full. Returns the cursor and the number of keys to read.
+    ///
+    /// One claim can take half of a queue's window, and an eighth is kept for free slots. If the scan began later, all
+    /// prefetching in that lane would wait for it.
     pub fn begin_scan(&mut self) -> Option<(Option<K>, usize)> {
-        if self.scanning || self.complete || self.entries.len() > self.capacity / 4 {
+        if self.scanning || self.complete || self.entries.len() > self.capacity * 5 / 8 {
             return None;
         }
         if !self.is_unread() {
@@ -198,24 +207,18 @@ impl<K: Ord + Copy> Window<K> {
         for logged in &self.log {
             if !logged.present {
                 self.entries.remove(&logged.key);
-            } else if self.complete || self.edge.is_some_and(|edge| logged.key <= edge) {
+            } else if self.covers(logged.key) {
                 self.entries.insert(logged.key);
             }
         }
-
-        if self.entries.len() > self.capacity {
-            while self.entries.len() > self.capacity {
-                self.entries.pop_last();
-            }
-            self.complete = false;
-            self.edge = self.entries.last().copied();
-        }
+        self.trim();
     }
 
     /// The scan failed; another may be started.
     pub fn abandon_scan(&mut self) {
         self.scanning = false;
         self.has_failed = true;
+        self.trim();
     }
 }
 
@@ -243,6 +246,18 @@ mod tests {
     }
 
     #[test]
+    fn a_scan_begins_while_a_long_claim_and_the_part_for_free_slots_are_left() {
+        let mut window = Window::unknown(256);
+        window.begin_scan().unwrap();
+        window.finish_scan(&(0..256).collect::<Vec<_>>(), 256);
+        (0..95).for_each(|key| window.remove(key, 1));
+        assert_eq!(window.begin_scan(), None);
+
+        window.remove(95, 1);
+        assert_eq!((window.len(), window.begin_scan()), (128 + 32, Some((Some(255), 96))));
+    }
+
+    #[test]
     fn an_insert_beyond_the_edge_is_left_to_a_later_scan() {
         let mut window = Window::unknown(4);
         assert_eq!(window.begin_scan(), Some((None, 4)));
@@ -259,6 +274,28 @@ mod tests {
         assert_eq!(window.begin_scan(), Some((Some(30), 3)));
         window.finish_scan(&[40, 50], 3);
         assert_eq!(window.iter().collect::<Vec<_>>(), [30, 40, 50]);
+    }
+
+    #[test]
+    fn a_window_that_overflows_during_a_scan_skips_no_key() {
+        let overflowed = || {
+            let mut window = Window::unknown(4);
+            window.begin_scan().unwrap();
+            window.finish_scan(&[10, 20, 30, 40], 4);
+            (1..=3).for_each(|key| window.remove(10 * key, 1));
+            assert_eq!(window.begin_scan(), Some((Some(40), 3)));
+            (1..=4).for_each(|key| window.insert(key, 2));
+            window
+        };
+
+        let mut scanned = overflowed();
+        (1..=2).for_each(|key| scanned.remove(key, 3));
+        scanned.finish_scan(&[50, 60, 70], 3);
+        assert_eq!(scanned.iter().collect::<Vec<_>>(), [3, 4, 40, 50]);
+
+        let mut failed = overflowed();
+        failed.abandon_scan();
+        assert_eq!(failed.iter().collect::<Vec<_>>(), [1, 2, 3, 4]);
     }
 
     #[test]

@@ -115,7 +115,7 @@ impl Ready {
         let may_not_refill = summary.has_limit && !self.reserved.is_empty();
         summary.unread = if may_not_refill { None } else { window.and_then(Window::unread_from).map(|(rank, _)| rank) };
         // If more work is stored, keep some executions from being prefetched, so that the window does not run empty
-        // during its refill. The next scan begins at a quarter of the capacity, and this is half of that.
+        // during its refill.
         summary.kept_for_slots = if summary.unread.is_some() { self.capacity / 8 } else { 0 };
         Some(summary).filter(|summary| !summary.is_empty())
     }
