@@ -165,8 +165,8 @@ impl<K: Ord + Copy> Window<K> {
 
     /// Starts a scan if the window is at most five eighths full. Returns the cursor and the number of keys to read.
     ///
-    /// One claim can take half of a queue's window, and an eighth is kept for free slots. If the scan began later, all
-    /// prefetching in that lane would wait for it.
+    /// At the default size, one claim can take half of a queue's window, and an eighth must not be prefetched (see
+    /// `QueueSummary::kept_for_slots`). If the scan began later, all prefetching in that lane would wait for it.
     pub fn begin_scan(&mut self) -> Option<(Option<K>, usize)> {
         if self.scanning || self.complete || self.entries.len() > self.capacity * 5 / 8 {
             return None;
