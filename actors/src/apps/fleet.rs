@@ -140,9 +140,9 @@ impl Host for EngineHandle {
         self.router.submit(EnlistWorker { worker, node: self.identity() }).await.map(drop)
     }
 
-    // Wait briefly until the partitions have read these lanes, so that the first claims get the most urgent work.
+    // Wait until the partitions have read these lanes, so that the first claims get the most urgent work.
     async fn ready(&self, options: &FleetOptions) {
-        self.router.read_lanes(&options.lanes).ordered(self.clock()).await;
+        self.router.read_lanes(&options.lanes).ended().await;
     }
 
     fn open(&self, options: &FleetOptions, credits: u32, sink: mpsc::Sender<Vec<Task>>) -> Arc<dyn Intake> {

@@ -159,9 +159,9 @@ fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> Engine
         }
         Listen::ROUTE => many(body, |Listen {}| peer_status::stream_status(member, from)),
         Ping::ROUTE | PingData::ROUTE | PingActors::ROUTE => one(body, |Ping {}| ready(Ok(()))),
-        Want::ROUTE => one(body, |Want { lanes }| {
-            router.read_lanes(&lanes);
-            ready(Ok(()))
+        Want::ROUTE => one(body, |Want { lanes }| async move {
+            member.read_lanes(&lanes).await;
+            Ok(())
         }),
         Offer::ROUTE => one(body, |offer: Offer| ready(Ok(moves::consider(&member, from, offer)))),
         Go::ROUTE => one(body, |go: Go| moves::receive(member, from, go)),

@@ -7,8 +7,10 @@ use super::{Cluster, Incarnation};
 use crate::engine::EngineHandle;
 use crate::env::Env;
 use crate::node::NodeMsg;
+use crate::reads::lanes::LaneReads;
 use crate::write::dispatcher::DispatcherHandle;
 use leasehold_backend::{Membership, Owner, Taken};
+use leasehold_core::ids::LaneId;
 use leasehold_link::Endpoint;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,6 +38,13 @@ impl Member {
     /// Returns the store's operations for clusters.
     pub fn store(&self) -> &dyn Membership {
         self.env().backend.membership().expect("the start refuses a store without membership")
+    }
+
+    /// Asks the partitions to read lanes for a peer's worker. It waits until a starting node has taken its first
+    /// partitions, because without any the lanes would count as read.
+    pub async fn read_lanes(&self, lanes: &[LaneId]) -> LaneReads {
+        self.cluster.has_begun.cancelled().await;
+        self.engine.router.read_lanes(lanes)
     }
 
     /// Returns the monotonic time.

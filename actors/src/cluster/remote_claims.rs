@@ -167,7 +167,6 @@ pub(crate) async fn claim_elsewhere(engine: &EngineHandle, claim: Claim) -> Vec<
 pub(super) async fn claim_here(member: Arc<Member>, claim: Claim) -> EngineResult<Claimed> {
     let router = &member.engine.router;
     let dispatcher = &member.dispatcher;
-    let clock = &*member.env().clock;
     if !(1..=CREDITS_MAX).contains(&claim.credits) {
         return Err(EngineError::invalid_input(format!(
             "credits: must be from 1 to {CREDITS_MAX}, but is {}",
@@ -185,7 +184,9 @@ pub(super) async fn claim_here(member: Arc<Member>, claim: Claim) -> EngineResul
     }
 
     // Otherwise the dispatcher matches the worker once, after the partitions have read the queues of its lanes.
-    router.read_lanes(&claim.worker.lanes).ended(clock).await;
+    if !member.read_lanes(&claim.worker.lanes).await.end_soon().await {
+        return Ok(Claimed { tasks: Vec::new(), needs: dispatcher.needs() });
+    }
     let (sink, tasks) = mpsc::channel(claim.credits as usize);
     let mut inbox = PollInbox::new(router.clone(), dispatcher.clone(), tasks);
     let lease_ttl_ms = claim.worker.lease_ttl_ms;

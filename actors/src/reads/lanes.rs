@@ -16,51 +16,58 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 /// The most wanted lanes that are remembered. From then on every lane counts as wanted.
 const LANES_MAX: usize = 16_384;
 
-/// A worker waits this long for all partitions, so that it gets the best work first.
-const ORDER_WAIT: Duration = Duration::from_secs(1);
-
-/// A worker is not told "no work" for this long while its lane is being read.
-const EMPTY_WAIT: Duration = Duration::from_secs(10);
+/// A worker stops waiting for a lane's read once no partition has finished for this long, so that a partition whose
+/// server hangs does not hold back the work of the others.
+const STALL: Duration = Duration::from_secs(10);
 
 /// Asks a partition to read a lane. The read has ended when every clone is dropped.
 #[derive(Clone)]
 pub struct LaneTicket {
     /// The lane, or `None` for all lanes.
     pub(crate) lane: Option<LaneId>,
+    read: Arc<LaneRead>,
     _done: Arc<DropGuard>,
 }
 
+impl Drop for LaneTicket {
+    fn drop(&mut self) {
+        *self.read.stalls_at.lock() = self.read.clock.monotonic() + STALL;
+    }
+}
+
 /// The first read of one lane by all partitions.
-#[derive(Clone)]
 struct LaneRead {
-    /// The monotonic time at which the lane's first worker arrived.
-    asked_at: Duration,
-    /// Cancelled once every partition has dropped its ticket.
+    clock: Arc<dyn Clock>,
+    /// The monotonic time at which workers stop waiting, unless another partition finishes first.
+    stalls_at: Mutex<Duration>,
+    /// Cancelled once every partition has dropped its ticket, or the read has stalled.
     done: CancellationToken,
 }
 
 /// The first reads of a worker's lanes that are still under way.
-pub(crate) struct LaneReads(Vec<LaneRead>);
+pub(crate) struct LaneReads(Vec<Arc<LaneRead>>);
 
 impl LaneReads {
-    /// Waits for the reads for up to [`ORDER_WAIT`], before a worker claims.
-    pub(crate) async fn ordered(&self, clock: &dyn Clock) {
-        self.wait(clock, ORDER_WAIT).await;
-    }
-
-    /// Waits for the reads for up to [`EMPTY_WAIT`], before a worker concludes that there is no work.
-    pub(crate) async fn ended(&self, clock: &dyn Clock) {
-        self.wait(clock, EMPTY_WAIT).await;
-    }
-
-    /// Waits until each read has ended, or has run for `limit`.
-    async fn wait(&self, clock: &dyn Clock, limit: Duration) {
+    /// Waits until each read has ended or stalled. A claim before that could overtake more urgent work.
+    pub(crate) async fn ended(&self) {
         for read in &self.0 {
-            tokio::select! {
-                biased;
-                () = read.done.cancelled() => {}
-                () = clock.sleep_until(read.asked_at + limit) => {}
+            while !read.done.is_cancelled() {
+                let stalls_at = *read.stalls_at.lock();
+                read.done.run_until_cancelled(read.clock.sleep_until(stalls_at)).await;
+                if *read.stalls_at.lock() == stalls_at {
+                    read.done.cancel();
+                }
             }
+        }
+    }
+
+    /// Like [`Self::ended`], for a request that must be answered. Returns false if a read goes on after [`STALL`].
+    pub(crate) async fn end_soon(&self) -> bool {
+        let Some(LaneRead { clock, .. }) = self.0.first().map(Arc::as_ref) else { return true };
+        tokio::select! {
+            biased;
+            () = self.ended() => true,
+            () = clock.sleep(STALL) => false,
         }
     }
 }
@@ -68,7 +75,7 @@ impl LaneReads {
 /// The lanes that workers have asked this node for.
 pub(crate) struct WantedLanes {
     clock: Arc<dyn Clock>,
-    wanted: Mutex<HashMap<LaneId, LaneRead>>,
+    wanted: Mutex<HashMap<LaneId, Arc<LaneRead>>>,
     /// The same lanes, oldest first, for the streams to other nodes.
     lanes: Watched<Vec<LaneId>>,
 }
@@ -86,12 +93,14 @@ impl WantedLanes {
         for lane in lanes {
             if wanted.len() < LANES_MAX && !wanted.contains_key(lane) {
                 let done = CancellationToken::new();
-                wanted.insert(lane.clone(), LaneRead { asked_at: self.clock.monotonic(), done: done.clone() });
+                let stalls_at = Mutex::new(self.clock.monotonic() + STALL);
+                let read = Arc::new(LaneRead { clock: self.clock.clone(), stalls_at, done: done.clone() });
+                wanted.insert(lane.clone(), read.clone());
                 self.lanes.change(|lanes| lanes.push(lane.clone()));
 
                 // The lane that fills the map makes every lane wanted, so its ticket asks for all of them.
                 let lane = (wanted.len() < LANES_MAX).then(|| lane.clone());
-                tickets.push(LaneTicket { lane, _done: Arc::new(done.drop_guard()) });
+                tickets.push(LaneTicket { lane, read, _done: Arc::new(done.drop_guard()) });
             }
             reads.extend(wanted.get(lane).filter(|read| !read.done.is_cancelled()).cloned());
         }

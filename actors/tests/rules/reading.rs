@@ -3,10 +3,14 @@
 mod surplus;
 
 use crate::fixture::{Fixture, settle, spawn};
+use crate::order::priorities;
+use futures::FutureExt;
+use leasehold_actors::apps::fleet::{FleetHandle, FleetOptions, HandlerContext};
 use leasehold_backend::Clock;
-use leasehold_contract::{CreateExecution, Executions, Work};
+use leasehold_contract::{CreateExecution, Executions, Task, Work};
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_memory::{CallFault, CommitFault, MemoryStore};
+use std::sync::Arc;
 
 const PARTITIONS: u16 = 8;
 
@@ -75,18 +79,63 @@ async fn a_poll_that_does_not_wait_is_not_empty_while_its_lane_is_being_read() {
     assert_eq!(polled.await.unwrap().unwrap().len(), 1);
 }
 
-#[tokio::test]
-async fn the_first_poll_gets_the_best_work_although_its_partition_is_read_late() {
+/// Restarts a [`filled`] node, whose partitions then take these times to read their queues, two at a time.
+async fn restarted_with_scans(scans_ms: [u64; PARTITIONS as usize]) -> Fixture {
     let mut fixture = filled(1).await;
     fixture.crash().await;
-    (1..PARTITIONS).for_each(|_| fixture.plan.next_read(CallFault::Delay(0)));
-    fixture.plan.next_read(CallFault::Delay(500));
+    for ms in scans_ms {
+        fixture.plan.next_read(CallFault::Delay(ms));
+    }
+    fixture
+}
 
-    let engine = fixture.engine.clone();
-    let poll = fixture.poll(1, 5000);
-    let polled = spawn(async move { engine.poll_tasks(poll).await });
-    trips_until(&fixture, || polled.is_finished()).await;
-    assert_eq!(polled.await.unwrap().unwrap()[0].claimed.execution_id.partition(), PARTITIONS - 1);
+/// Lets time pass until the work ends. Returns its outcome and the whole seconds that it took.
+async fn timed<T>(fixture: &Fixture, work: impl Future<Output = T>) -> (T, u64) {
+    let mut work = std::pin::pin!(work);
+    for ms in (0..60_000).step_by(250) {
+        tokio::select! {
+            biased;
+            done = &mut work => return (done, ms / 1000),
+            () = settle() => fixture.clock.advance(250),
+        }
+    }
+    panic!("it has not ended within a minute");
+}
+
+/// The most urgent partition is the last to finish, after 16 s or more.
+const SLOW_SCANS_MS: [u64; PARTITIONS as usize] = [0, 0, 0, 0, 0, 0, 8000, 16_000];
+
+#[tokio::test]
+async fn polls_get_nothing_but_the_best_work_however_long_the_partitions_read() {
+    let fixture = restarted_with_scans(SLOW_SCANS_MS).await;
+    let (tasks, seconds) = timed(&fixture, fixture.engine.poll_tasks(fixture.poll(1, 0))).await;
+    assert_eq!((priorities(&tasks.unwrap()), seconds), (vec![], 10));
+    let (tasks, _) = timed(&fixture, fixture.engine.poll_tasks(fixture.poll(1, 0))).await;
+    assert_eq!(priorities(&tasks.unwrap()), [7]);
+}
+
+#[tokio::test]
+async fn a_fleet_starts_with_the_best_work_however_long_the_partitions_read() {
+    let fixture = restarted_with_scans(SLOW_SCANS_MS).await;
+    let (started, mut starts) = tokio::sync::mpsc::unbounded_channel();
+    let handler = move |task: Task, _: HandlerContext| {
+        started.send(task.priority).unwrap();
+        std::future::pending().boxed()
+    };
+    let worker = fixture.poll(1, 0);
+    let options =
+        FleetOptions { slots: 1, ..FleetOptions::new(worker.worker_id, worker.worker_instance_id, worker.lanes) };
+    let _fleet = FleetHandle::start(fixture.engine.clone(), options, Arc::new(handler)).await.unwrap();
+    assert_eq!(timed(&fixture, starts.recv()).await.0, Some(7));
+}
+
+#[tokio::test]
+async fn a_partition_that_hangs_holds_back_the_others_once() {
+    let fixture = restarted_with_scans([0, 0, 0, 0, 0, 0, 0, 600_000]).await;
+    for expected in [(vec![6], 10), (vec![5], 0)] {
+        let (tasks, seconds) = timed(&fixture, fixture.engine.poll_tasks(fixture.poll(1, 0))).await;
+        assert_eq!((priorities(&tasks.unwrap()), seconds), expected);
+    }
 }
 
 #[tokio::test]

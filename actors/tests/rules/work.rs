@@ -323,9 +323,9 @@ async fn a_poll_waits_for_what_is_being_claimed_for_it_besides() {
 
 #[tokio::test]
 async fn a_poll_does_not_wait_long_for_what_is_being_claimed_besides_and_gives_it_back() {
-    let (fixture, polling) = polled_while_one_of_two_loads_for(5000).await;
-    // The first poll of a lane waits this long for the queues of all partitions.
-    fixture.clock.advance(1000);
+    let (fixture, polling) = polled_while_one_of_two_loads_for(14_000).await;
+    // The first poll of a lane waits this long for a partition that does not finish reading its queue.
+    fixture.clock.advance(10_000);
     assert_eq!(polling.await.unwrap().unwrap().len(), 1);
     fixture.pass(6).await;
     assert_eq!(fixture.claim().await.lease_reclaim_count, 0);

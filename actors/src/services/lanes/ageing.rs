@@ -55,7 +55,7 @@ pub(crate) async fn run(engine: EngineHandle) {
 /// `overtaking` has the number of claims above the lowest priority, and their highest priority. Only work below that
 /// priority is aged.
 async fn walk(engine: &EngineHandle, lane: &LaneId, overtaking: Overtaking, from: Option<Cursor>) -> Option<Cursor> {
-    engine.router.read_lanes(std::slice::from_ref(lane)).ended(&*engine.env.clock).await;
+    engine.router.read_lanes(std::slice::from_ref(lane)).ended().await;
     // Skip the queues that still begin with aged work. No worker is taking it, so ageing more would not help.
     let queues = engine.node.dispatcher.get().queues(lane, rank_below(engine.env.time.now(), PRIORITY_MAX + 1));
     let mut places: Vec<Cursor> = queues.into_iter().map(|queue| (queue, overtaking.priority)).collect();

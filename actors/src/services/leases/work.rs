@@ -74,8 +74,10 @@ impl EngineHandle {
             }
         }
 
-        // Give those reads a moment, so that the first partition to finish does not overtake more urgent work.
-        reads.ordered(clock).await;
+        // Wait for those reads, so that the first partition to finish does not overtake more urgent work.
+        if !reads.end_soon().await {
+            return Ok(Vec::new());
+        }
         let dispatcher = self.node.dispatcher.get();
         // Keep what the later steps need from `spec`: for a claim at other nodes if the worker has a free slot, and for
         // the wait below if the poll has no wait of its own.
@@ -85,14 +87,12 @@ impl EngineHandle {
         let mut inbox = PollInbox::open(self.router.clone(), dispatcher.clone(), spec, credits, prefetch);
 
         // Wait for the first task. Before giving up, also wait for work that is about to become ready: a durable
-        // actor's next message, which a `finish_messages` call in flight unblocks, and the queues that are still being
-        // read.
+        // actor's next message, which a `finish_messages` call in flight unblocks.
         let given_up = async {
             clock.sleep_until(until).await;
             if let Some(offered) = &offered {
                 self.finishes.answered(offered, clock).await;
             }
-            reads.ended(clock).await;
             dispatcher.match_now();
         };
         tokio::select! {

@@ -72,6 +72,13 @@ impl Cluster {
     }
 
     async fn join(&mut self, change: impl FnOnce(&mut ClusterOptions)) {
+        let node = self.start(FaultPlan::new(), change).await;
+        self.nodes.push(node);
+        settle().await;
+    }
+
+    /// Starts the next node, whose calls to the store follow `plan`.
+    async fn start(&self, plan: FaultPlan, change: impl FnOnce(&mut ClusterOptions)) -> Fixture {
         let address = self.nodes.len().to_string();
         let mut member = ClusterOptions::new(self.pipes.at(&address), address);
         member.settle = Duration::from_millis(SETTLE_MS);
@@ -82,13 +89,11 @@ impl Cluster {
             heartbeat_every: Duration::from_millis(LEASE_MS / 3),
             ..EngineOptions::default()
         };
-        let (clock, store, entropy, plan) =
-            (self.clock.clone(), self.store.clone(), self.entropy.clone(), FaultPlan::new());
+        let (clock, store, entropy) = (self.clock.clone(), self.store.clone(), self.entropy.clone());
         let backend = Arc::new(MemoryBackend::with_faults(store.clone(), clock.clone(), plan.clone()));
         let env = Env::new(backend.clone(), clock.clone(), entropy.clone(), options.clone());
         let engine = EngineHandle::start(env.clustered(member)).await.unwrap();
-        self.nodes.push(Fixture { engine, backend, clock, plan, store, entropy, options });
-        settle().await;
+        Fixture { engine, backend, clock, plan, store, entropy, options }
     }
 
     fn engine(&self, node: usize) -> EngineHandle {

@@ -4,6 +4,7 @@ use super::Cluster;
 use crate::order::{an_hour, create, job, limited, priorities};
 use leasehold_contract::{CreateExecution, PollTasks, Quotas, ReadLaneDemand, Stats, Work};
 use leasehold_core::ids::LaneId;
+use leasehold_memory::{CallFault, FaultPlan};
 
 impl Cluster {
     fn job(&self, owner: usize, priority: i32) -> CreateExecution {
@@ -36,6 +37,27 @@ async fn a_higher_priority_is_announced_at_once_and_stale_news_yields_no_lower_o
     assert_eq!([cluster.poll(0, 1).await, cluster.poll(1, 1).await], [[9], [9]]);
     let next = cluster.engine(0).poll_tasks(cluster.nodes[0].poll(1, 1000)).await.unwrap();
     assert_eq!(priorities(&next), [5]);
+}
+
+#[tokio::test]
+async fn a_restarted_owner_hands_out_its_best_work_first_although_a_peer_wanted_the_lane_during_its_start() {
+    for door in [1, 2] {
+        let mut cluster = Cluster::of(1).await;
+        create(&cluster.nodes[0], (0..6).map(|index| job(&cluster.nodes[0], index, index.into()))).await;
+        cluster.time(cluster.engine(0).shutdown()).await;
+        cluster.join(|node| node.weight = 0.0).await;
+        assert_eq!(cluster.time(cluster.poll(1, 1)).await.0, [0; 0]);
+
+        let plan = FaultPlan::new();
+        (0..20).for_each(|_| plan.next_ownership(CallFault::Delay(200)));
+        (0..300).for_each(|_| plan.next_read(CallFault::Delay(500)));
+        let (owner, _) = cluster.time(cluster.start(plan, |_| {})).await;
+        cluster.nodes.push(owner);
+
+        let poll = cluster.nodes[door].poll(1, 30_000);
+        let (tasks, _) = cluster.time(cluster.engine(door).poll_tasks(poll)).await;
+        assert_eq!(priorities(&tasks.unwrap()), [5], "at node {door}");
+    }
 }
 
 #[tokio::test]
