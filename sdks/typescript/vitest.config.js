@@ -5,6 +5,7 @@ export default defineConfig({
   test: {
     dir: "test",
     isolate: false,
+    setupFiles: [`${import.meta.dirname}/test/sample.ts`],
     testTimeout: 120_000,
     hookTimeout: 120_000,
     server: { deps: { external: [/\/dist\//] } },

@@ -98,13 +98,16 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         _ => return Err(Failure::usage(USAGE)),
     };
     let tools = Tools::locate(workspace, programs.clone().unwrap_or_else(|| workspace.target().join("debug")))?;
+
+    // A part that is named runs at its full size.
+    let is_sample = part.is_empty();
     let mut steps = Vec::new();
     if programs.is_none() {
         steps.push(Step::new("build", || execute(&mut workspace.build("debug", "--bin leasehold --bin sdks"))));
     }
     steps.push(Step::new("install", || both(|| tools.install_python(), || tools.install_typescript())));
     if !lanes.is_empty() {
-        steps.push(Step::new("linters, tests and examples", || check(&tools, lanes)));
+        steps.push(Step::new("linters, tests and examples", || check(&tools, lanes, is_sample)));
     }
     if part == ["django"] {
         steps.push(Step::new("django", || on_django_6(workspace, &tools)));
@@ -115,10 +118,9 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         steps.push(Step::new("s3", move || execute(&mut tests)));
     }
 
-    // A part that is named runs at its full size.
     let runner = |line| {
         let mut command = tools.command("", line);
-        command.args(part.is_empty().then_some("--sample"));
+        command.args(is_sample.then_some("--sample"));
         command
     };
     if let Some(args) = scenarios {
@@ -160,12 +162,13 @@ fn both(one: impl FnOnce() -> Outcome + Send, other: impl FnOnce() -> Outcome) -
 }
 
 /// Runs every command of the lanes, also after a failure. The first lane runs beside the others.
-fn check(tools: &Tools, lanes: &[Lane]) -> Outcome {
+fn check(tools: &Tools, lanes: &[Lane], is_sample: bool) -> Outcome {
     let postgres = Postgres::start(&PostgresConfig::default()).during("PostgreSQL")?;
-    let url = postgres.url();
+    let mut variables = vec![(POSTGRES_VARIABLE, postgres.url())];
+    variables.extend(is_sample.then(|| ("LEASEHOLD_TEST_SAMPLE", "1".to_owned())));
     let follow = |lanes: &[Lane]| {
         let commands = lanes.iter().flat_map(|(folder, lines)| lines.iter().map(|line| tools.command(folder, line)));
-        let outcomes: Vec<_> = commands.map(|mut command| shown(command.env(POSTGRES_VARIABLE, &url))).collect();
+        let outcomes: Vec<_> = commands.map(|mut command| shown(command.envs(variables.clone()))).collect();
         outcomes.into_iter().collect()
     };
     let (first, others) = lanes.split_at(1);

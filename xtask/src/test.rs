@@ -63,6 +63,8 @@ const NIGHTLY: &[&str] = &[
     "a_store_that_does_not_deviate_is_not_reported",
     "a_fixture_of_this_program_opens_whole",
     "the_worker_runs_on_types_generated_from_the_document",
+    "ten_restarts_of_the_store_keep_the_memory_of_all_actors",
+    "with_many_subscriptions_to_a_peer",
 ];
 
 /// The HTTP tests that need a process of their own, because they start workers or capture the log.
@@ -89,9 +91,15 @@ const ALL: [Phase; 3] = [
             "cluster",
             "sdks",
             "browser",
+            // The simulations use one core, so they come while the build can still use the other.
+            "sim",
+            "sim-handlers",
+            "sim-actors",
+            "sim-live",
+            "sim-capacity",
         ],
         // These use the time in which the fault tests and the SDKs' tests wait.
-        background: &["sources", "build-all", "sim", "sim-handlers", "sim-actors", "sim-live", "sim-capacity"],
+        background: &["sources", "build-all"],
         niceness: 15,
     },
     Phase {

@@ -27,6 +27,19 @@ from leasehold.testing import find_binary
 
 PATIENCE = 180
 
+# These files test the manual, which changes without the SDK, so the sample has all their tests.
+ALWAYS = {"test_docs", "test_docs_data", "test_docstrings", "test_recipes"}
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config, items):
+    """With `LEASEHOLD_TEST_SAMPLE`, deselects two tests in three."""
+    if "LEASEHOLD_TEST_SAMPLE" in os.environ:
+        sampled = [item for item in items if item.path.stem not in ALWAYS]
+        left_out = set(sampled) - set(sampled[::3])
+        items[:] = [item for item in items if item not in left_out]
+        config.hook.pytest_deselected(items=list(left_out))
+
 
 def start(leasehold, handler, payload=None, worker=None, **options):
     """Runs a worker with one handler, and submits its task."""

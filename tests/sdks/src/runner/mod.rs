@@ -91,6 +91,9 @@ impl Case<'_> {
     }
 }
 
+/// In the sample, Rust starts every scenario, and so does the driver whose turn it is. Python's two share one SDK.
+const SAMPLE_TURNS: [Language; 4] = [Language::Typescript, Language::Asyncio, Language::Typescript, Language::Python];
+
 fn cases<'a>(scenarios: &'a [Scenario], options: &Options) -> Vec<Case<'a>> {
     let mut drivers: Vec<_> = options.driver.iter().copied().map(Driver::from).collect();
     if options.older.is_some() {
@@ -100,18 +103,19 @@ fn cases<'a>(scenarios: &'a [Scenario], options: &Options) -> Vec<Case<'a>> {
     let mut cases = Vec::new();
     for (position, &first) in drivers.iter().enumerate() {
         let others = [&drivers[position + 1..], &drivers[..position]].concat();
-        // In the sample, each driver starts and finishes each mixed scenario once, and the pairs vary between scenarios.
         let pairs = if options.sample { 1 } else { others.len() };
         let mut partners = others.iter().cycle();
 
-        // Python's two drivers share one SDK, and `asyncio` runs every scenario on it.
-        let is_sampled = options.sample && first.language == Language::Python;
-
         for (index, scenario) in scenarios.iter().enumerate() {
+            let is_in_sample = [Language::Rust, SAMPLE_TURNS[index % SAMPLE_TURNS.len()]].contains(&first.language);
+            if options.sample && !is_in_sample {
+                continue;
+            }
+
             if scenario.is_mixed() {
                 let seconds = partners.by_ref().take(pairs);
                 cases.extend(seconds.map(|&second| Case { scenario, drivers: vec![first, second] }));
-            } else if !is_sampled || index.is_multiple_of(3) {
+            } else {
                 cases.push(Case { scenario, drivers: vec![first] });
             }
         }

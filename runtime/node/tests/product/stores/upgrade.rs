@@ -128,7 +128,7 @@ macro_rules! on_each {
             #[tokio::test]
             async fn every_format_opens_whole_and_its_work_goes_on() {
                 let site = Site::$site();
-                for fixture in $fixtures {
+                for &fixture in $fixtures {
                     site.restore(fixture);
                     site.check(fixture, site.serve_with_keys().await).await;
                     assert_eq!(remaining(&site).await, Value::Null, "{fixture} is switched");
@@ -144,16 +144,19 @@ macro_rules! on_each {
 }
 
 on_each! {
-    sqlite: ALL;
-    postgres: ALL;
-    valkey: ALL;
-    redis: [SIGNALS];
-    cluster: [SIGNALS];
+    sqlite: all_or(&["format-1", "format-4", "format-7"]);
+    postgres: all_or(&["format-2", "format-5", "format-7"]);
+    valkey: all_or(&["format-3", "format-6", "format-7"]);
+    redis: &[SIGNALS];
+    cluster: &[SIGNALS];
 }
 
-/// Opens a sample of the fixtures, or all of them with `LEASEHOLD_TEST_FULL_SIZE`.
-async fn open_in_cluster(site: &Site, sample: &[&str]) {
-    let fixtures = if std::env::var_os("LEASEHOLD_TEST_FULL_SIZE").is_some() { ALL } else { sample };
+/// Returns all fixtures with `LEASEHOLD_TEST_FULL_SIZE`, and otherwise a sample.
+fn all_or(sample: &'static [&'static str]) -> &'static [&'static str] {
+    if std::env::var_os("LEASEHOLD_TEST_FULL_SIZE").is_some() { ALL } else { sample }
+}
+
+async fn open_in_cluster(site: &Site, fixtures: &[&str]) {
     for &fixture in fixtures {
         site.restore(fixture);
         let before = remaining(site).await;
@@ -168,8 +171,8 @@ async fn open_in_cluster(site: &Site, sample: &[&str]) {
 
 #[tokio::test]
 async fn every_format_opens_whole_in_a_cluster_after_migrate() {
-    open_in_cluster(&Site::postgres(), &["format-1", "format-4", "format-6"]).await;
-    open_in_cluster(&Site::valkey(), &["format-3", "format-5", "format-7"]).await;
+    open_in_cluster(&Site::postgres(), all_or(&["format-6"])).await;
+    open_in_cluster(&Site::valkey(), all_or(&["format-7"])).await;
 }
 
 /// `register` and `bury` send what an older program sends.

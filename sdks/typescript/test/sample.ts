@@ -1,0 +1,10 @@
+// With LEASEHOLD_TEST_SAMPLE, skips two tests in three. Those of the manual all run, as it changes without the SDK.
+import { beforeEach } from "vitest";
+
+// Vitest runs this file anew before each file of tests.
+let position = 0;
+
+beforeEach(({ task, skip }) => {
+  const isSampled = "LEASEHOLD_TEST_SAMPLE" in process.env && !task.file.name.endsWith("/docs.test.ts");
+  skip(isSampled && position++ % 3 !== 0, "not in the sample");
+});
