@@ -40,8 +40,8 @@ impl Member {
         self.env().backend.membership().expect("the start refuses a store without membership")
     }
 
-    /// Asks the partitions to read lanes for a peer's worker. It waits until a starting node has taken its first
-    /// partitions, because without any the lanes would count as read.
+    /// Asks the partitions to read lanes for a peer's worker. It waits until a starting node has tried to take its
+    /// first partitions, because without any the lanes would count as read.
     pub async fn read_lanes(&self, lanes: &[LaneId]) -> LaneReads {
         self.cluster.has_begun.cancelled().await;
         self.engine.router.read_lanes(lanes)

@@ -155,7 +155,8 @@ pub struct PollTasks {
     pub prefetch: u32,
     /// The duration of each lease, in ms; at least 100.
     pub lease_ttl_ms: u64,
-    /// The longest wait for the first task; at most [`POLL_WAIT_MAX`].
+    /// The longest wait for the first task; at most [`POLL_WAIT_MAX`]. While a restarted node reads its queues, a poll
+    /// instead waits up to ten seconds for that, and may then return no task.
     pub max_wait: Duration,
     /// A repeat with the same id is given the same tasks again while their
     /// leases live.

@@ -103,6 +103,7 @@ fn cases<'a>(scenarios: &'a [Scenario], options: &Options) -> Vec<Case<'a>> {
     let mut cases = Vec::new();
     for (position, &first) in drivers.iter().enumerate() {
         let others = [&drivers[position + 1..], &drivers[..position]].concat();
+        // In the sample, a mixed scenario has one partner for each driver that starts it, and the partners rotate.
         let pairs = if options.sample { 1 } else { others.len() };
         let mut partners = others.iter().cycle();
 
