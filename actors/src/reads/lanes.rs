@@ -61,7 +61,7 @@ impl LaneReads {
         }
     }
 
-    /// Like [`Self::ended`], for a request that must be answered. Returns false if a read goes on after [`STALL`].
+    /// Like [`Self::ended`], but waits at most [`STALL`]. Returns false if partitions are then still reading.
     pub(crate) async fn end_soon(&self) -> bool {
         let Some(LaneRead { clock, .. }) = self.0.first().map(Arc::as_ref) else { return true };
         tokio::select! {

@@ -1,7 +1,7 @@
 // With LEASEHOLD_TEST_SAMPLE, skips two tests in three. Those of the manual all run, as it changes without the SDK.
 import { beforeEach } from "vitest";
 
-// Vitest runs this file anew before each file of tests.
+// Vitest reloads this file for each test file, which resets the count.
 let position = 0;
 
 beforeEach(({ task, skip }) => {
