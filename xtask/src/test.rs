@@ -63,7 +63,6 @@ const NIGHTLY: &[&str] = &[
     "a_store_that_does_not_deviate_is_not_reported",
     "a_fixture_of_this_program_opens_whole",
     "the_worker_runs_on_types_generated_from_the_document",
-    "ten_restarts_of_the_store_keep_the_memory_of_all_actors",
     "with_many_subscriptions_to_a_peer",
 ];
 
