@@ -16,7 +16,7 @@ use super::protocol::{Claim, Claimed, ClaimedBefore, Leased};
 use crate::engine::EngineHandle;
 use crate::supervision::Role;
 use crate::write::delivery::{CLAIMS_WAIT, IMMEDIATE_CLAIMS_WAIT, PollInbox, claims_wait, give_back};
-use crate::write::dispatcher::{Fetch, Needs};
+use crate::write::dispatcher::{Fetch, Needs, WorkerSpec};
 use futures::future::join_all;
 use leasehold_contract::{CREDITS_MAX, EngineError, EngineResult, Task};
 use leasehold_core::ids::{PollId, RequestId};
@@ -174,19 +174,21 @@ pub(super) async fn claim_here(member: Arc<Member>, claim: Claim) -> EngineResul
         )));
     }
     router.admit_claims()?;
+    if !member.read_lanes(&claim.worker.lanes).await.end_soon().await {
+        return Ok(Claimed { tasks: Vec::new(), needs: dispatcher.needs() });
+    }
 
-    // `searches` asks for a single task without waiting. Bypass the dispatcher, and try each local partition in turn,
-    // from a random one on.
+    // `searches` asks for a single task without waiting. Try each local partition in turn, from the one with the most
+    // urgent work on, or else from a random one.
     if claim.searches {
-        let start = member.env().entropy.next_u64() as u16;
+        let WorkerSpec { lanes, capabilities, .. } = &claim.worker;
+        let urgent = lanes.first().and_then(|lane| member.engine.urgent_work(lane, capabilities)?.1);
+        let start = urgent.map_or_else(|| member.env().entropy.next_u64() as u16, |partition| partition.index);
         let task = router.claim_one(start, claim.worker.request(None, 1)).await?;
         return Ok(Claimed { tasks: Vec::from_iter(task), needs: dispatcher.needs() });
     }
 
-    // Otherwise the dispatcher matches the worker once, after the partitions have read the queues of its lanes.
-    if !member.read_lanes(&claim.worker.lanes).await.end_soon().await {
-        return Ok(Claimed { tasks: Vec::new(), needs: dispatcher.needs() });
-    }
+    // Otherwise the dispatcher matches the worker once.
     let (sink, tasks) = mpsc::channel(claim.credits as usize);
     let mut inbox = PollInbox::new(router.clone(), dispatcher.clone(), tasks);
     let lease_ttl_ms = claim.worker.lease_ttl_ms;

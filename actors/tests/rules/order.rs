@@ -113,33 +113,49 @@ async fn lower_priorities_wait_while_a_partition_reads_on_in_urgent_work() {
     assert_eq!(priorities(&served), [[9; 10].as_slice(), &[0; 4]].concat());
 }
 
-#[tokio::test]
-async fn a_claim_and_a_grant_that_do_not_wait_find_the_most_urgent_partition() {
+/// Calls `claim` without a wait, and returns the partition of the task.
+pub async fn claimed_partition(node: &Fixture) -> u16 {
+    let PollTasks { lanes, worker_id, worker_instance_id, capabilities, .. } = node.poll(1, 0);
+    let policy =
+        ClaimPolicy { worker_id, worker_instance_id, lease_ttl_ms: 600_000, max_wait_ms: None, request_id: None };
+    let claimed = node.engine.claim(&lanes[0], &capabilities, &policy).await.unwrap().unwrap();
+    claimed.decode(BackendTag::Memory).unwrap().execution_id.partition()
+}
+
+async fn granted_partition(node: &Fixture) -> u16 {
+    let PollTasks { lanes, worker_id, worker_instance_id, capabilities: worker_capabilities, .. } = node.poll(1, 0);
+    let lane_id = lanes[0].clone();
+    let grant = ClaimForWorker { lane_id, worker_id, worker_instance_id, worker_capabilities, grant_ttl_ms: 5000 };
+    node.engine.claim_for_worker(grant).await.unwrap().unwrap().execution_id.partition()
+}
+
+async fn with_a_priority_for_each_partition() -> Fixture {
     let node = node(8, 256).await;
     let jobs = [3, 7, 1, 6, 2, 8, 4, 5].into_iter().zip(0..).map(|(priority, at)| job(&node, at, priority));
     create(&node, jobs).await;
-    let PollTasks { lanes, worker_id, worker_instance_id, capabilities, .. } = node.poll(1, 0);
-    let policy = ClaimPolicy {
-        worker_id: worker_id.clone(),
-        worker_instance_id: worker_instance_id.clone(),
-        lease_ttl_ms: 9000,
-        max_wait_ms: None,
-        request_id: None,
-    };
-    let lane_id = lanes[0].clone();
-    let grant = ClaimForWorker {
-        lane_id,
-        worker_id,
-        worker_instance_id,
-        worker_capabilities: capabilities.clone(),
-        grant_ttl_ms: 5000,
-    };
-    for (first, second) in [(5, 1), (3, 7), (6, 0)] {
-        let claimed = node.engine.claim(&lanes[0], &capabilities, &policy).await.unwrap().unwrap();
-        let granted = node.engine.claim_for_worker(grant.clone()).await.unwrap().unwrap();
-        let claimed = claimed.decode(BackendTag::Memory).unwrap().execution_id;
-        assert_eq!((claimed.partition(), granted.execution_id.partition()), (first, second));
+    node
+}
+
+#[tokio::test]
+async fn a_claim_and_a_grant_that_do_not_wait_find_the_most_urgent_partition() {
+    let node = with_a_priority_for_each_partition().await;
+    for expected in [(5, 1), (3, 7), (6, 0)] {
+        assert_eq!((claimed_partition(&node).await, granted_partition(&node).await), expected);
     }
+}
+
+#[tokio::test]
+async fn the_first_claim_after_a_restart_finds_the_most_urgent_partition() {
+    let mut node = with_a_priority_for_each_partition().await;
+    node.crash().await;
+    assert_eq!([claimed_partition(&node).await, claimed_partition(&node).await], [5, 1]);
+}
+
+#[tokio::test]
+async fn the_first_grant_after_a_restart_finds_the_most_urgent_partition() {
+    let mut node = with_a_priority_for_each_partition().await;
+    node.crash().await;
+    assert_eq!([granted_partition(&node).await, granted_partition(&node).await], [5, 1]);
 }
 
 #[tokio::test]

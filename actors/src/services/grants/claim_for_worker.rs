@@ -53,7 +53,12 @@ impl EngineHandle {
     pub(crate) async fn grant_next(&self, args: &ClaimForWorker) -> EngineResult<Option<ClaimGrant>> {
         arguments::grant_ttl(args.grant_ttl_ms)?;
         arguments::offered(&args.worker_capabilities)?;
-        self.asks_for_work(&args.worker_instance_id, std::slice::from_ref(&args.lane_id), &args.worker_capabilities);
+        let lanes = std::slice::from_ref(&args.lane_id);
+        self.asks_for_work(&args.worker_instance_id, lanes, &args.worker_capabilities);
+        // Only a lane that the partitions have read has a known order.
+        if !self.router.read_lanes(lanes).end_soon().await {
+            return Ok(None);
+        }
 
         let order = self.rotation.order(&args.worker_instance_id, self.router.partition_time(), self.partition_count());
         let urgent = self.urgent_work(&args.lane_id, &args.worker_capabilities).and_then(|(_, partition)| partition);

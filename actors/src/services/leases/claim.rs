@@ -60,19 +60,6 @@ impl EngineHandle {
             return Ok(task.map(|task| task.claimed.handle(self.tag())));
         }
 
-        // A budget or quota may reject the dispatcher's choice. Keep polling while that brings up different work.
-        let mut tried = None;
-        for _ in 0..URGENT_TRIES {
-            let best = self.urgent_work(lane_id, capabilities);
-            if best.is_none() || best == tried {
-                break;
-            }
-            tried = best;
-            if let Some(task) = self.poll_tasks(poll(0)).await?.pop() {
-                return Ok(Some(task.claimed.handle(self.tag())));
-            }
-        }
-
         self.asks_for_work(&policy.worker_instance_id, std::slice::from_ref(lane_id), capabilities);
         let worker = WorkerSpec {
             lanes: vec![lane_id.clone()],
@@ -88,6 +75,24 @@ impl EngineHandle {
             && let Some(task) = self.claimed_before(request_id, &worker, 1).await?.into_iter().next()
         {
             return Ok(Some(task.claimed.handle(self.tag())));
+        }
+
+        // Only a lane that the partitions have read has a known order.
+        if !self.router.read_lanes(&worker.lanes).end_soon().await {
+            return Ok(None);
+        }
+
+        // A budget or quota may reject the dispatcher's choice. Keep polling while that brings up different work.
+        let mut tried = None;
+        for _ in 0..URGENT_TRIES {
+            let best = self.urgent_work(lane_id, capabilities);
+            if best.is_none() || best == tried {
+                break;
+            }
+            tried = best;
+            if let Some(task) = self.poll_tasks(poll(0)).await?.pop() {
+                return Ok(Some(task.claimed.handle(self.tag())));
+            }
         }
 
         // Ask the local partitions in turn, and then the other nodes.

@@ -1,7 +1,7 @@
 //! Priority between nodes, for workers with several credits.
 
 use super::Cluster;
-use crate::order::{an_hour, create, job, limited, priorities};
+use crate::order::{an_hour, claimed_partition, create, job, limited, priorities};
 use leasehold_contract::{CreateExecution, PollTasks, Quotas, ReadLaneDemand, Stats, Work};
 use leasehold_core::ids::LaneId;
 use leasehold_memory::{CallFault, FaultPlan};
@@ -57,6 +57,18 @@ async fn a_restarted_owner_hands_out_its_best_work_first_although_a_peer_wanted_
         let poll = cluster.nodes[door].poll(1, 30_000);
         let (tasks, _) = cluster.time(cluster.engine(door).poll_tasks(poll)).await;
         assert_eq!(priorities(&tasks.unwrap()), [5], "at node {door}");
+    }
+}
+
+#[tokio::test]
+async fn the_first_claim_that_reaches_a_restarted_owner_takes_its_best_work() {
+    for urgent in [1, 4] {
+        let mut cluster = Cluster::of(1).await;
+        create(&cluster.nodes[0], (0..6).map(|index| job(&cluster.nodes[0], index, (index == urgent).into()))).await;
+        cluster.time(cluster.engine(0).shutdown()).await;
+        cluster.join(|node| node.weight = 0.0).await;
+        cluster.join(|_| {}).await;
+        assert_eq!(cluster.time(claimed_partition(&cluster.nodes[1])).await.0, urgent);
     }
 }
 
