@@ -4,6 +4,7 @@ use crate::stores::PATIENCE;
 use crate::stores::fixtures::{Site, terminate};
 use serde_json::Value;
 use sqlx::{ConnectOptions, Connection, Executor};
+use tokio::io::{AsyncBufReadExt, BufReader};
 
 const FIXTURE: &str = "format-2";
 
@@ -27,11 +28,20 @@ async fn doctor(site: &Site, url: &str, args: &[&str]) -> Value {
     findings.map(|found| (found["check"].as_str().unwrap(), found.clone())).collect()
 }
 
+/// Serves the fixture until its tag index is built, because that would change the flaws between two counts.
+///
+/// The first node on a store that lay unused for a day also holds removal back, and the doctor would tell that instead.
+async fn settle(site: &Site) {
+    let mut server = site.configured().command(&["serve"]).spawn().unwrap();
+    let mut log = BufReader::new(server.stderr.take().unwrap()).lines();
+    while !log.next_line().await.unwrap().unwrap().contains("the tag index is complete") {}
+    terminate(&mut server).await;
+}
+
 /// `damage` hides the waiting work, leaves orphans and adds one unreadable execution, which `repair` deletes.
 async fn damage_is_mended(site: Site, damage: &'static str, repair: &'static str) {
     site.restore(FIXTURE);
-    // The first node on a store that lay unused for a day holds removal back, and the doctor would tell that instead.
-    terminate(&mut site.serve().await.0).await;
+    settle(&site).await;
     write(&site, damage).await;
     let (server, url) = site.serve().await;
     let found = doctor(&site, &url, &["--deep"]).await;
