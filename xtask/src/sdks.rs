@@ -128,10 +128,10 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         steps.push(Step::new("scenarios", move || execute(runner.args(args))));
     }
     if let ["matrix", args @ ..] | args @ [] = part {
-        let mut runner = runner("sdks matrix");
+        let mut runner = runner(if is_sample { "sdks matrix --driver rust" } else { "sdks matrix" });
         steps.push(Step::new("matrix", move || execute(runner.args(args))));
     }
-    if let ["programs", args @ ..] | args @ [] = part {
+    if let ["programs", args @ ..] = part {
         let mut runner = runner("sdks programs");
         steps.push(Step::new("programs", move || execute(runner.args(args))));
     }

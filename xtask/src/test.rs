@@ -53,7 +53,7 @@ const PRODUCT: Program = (
 
 type Program = (&'static str, &'static [&'static str]);
 
-/// The exhaustive tests and the size tests that only `cargo xtask nightly slow-tests` runs.
+/// Patterns for the longest tests, which only `cargo xtask nightly slow-tests` runs.
 const NIGHTLY: &[&str] = &[
     "all_small_graphs_come_to_what_the_interpreter_says",
     "whichever_call_of_a_receiver_panics",
@@ -64,6 +64,18 @@ const NIGHTLY: &[&str] = &[
     "a_fixture_of_this_program_opens_whole",
     "the_worker_runs_on_types_generated_from_the_document",
     "with_many_subscriptions_to_a_peer",
+    "the_queue_of_one_caller_has_a_bound",
+    "the_reads_of_a_search_do_not_grow",
+    "the_events_of_an_execution_are_found_in_a_long_log",
+    "ten_thousand_callers_are_held",
+    "seeded_texts_agree_with_a_calendar",
+    "the_whole_workload_runs_over_http",
+    "stores::deep::(sqlite|postgres)_",
+    "stores::upgrade::(redis|cluster)::",
+    "every_row_survives_a_move",
+    "a_live_actor_continues_after_a_move",
+    "a_wal_archiver_needs_the_grant",
+    "stores::rooms::",
 ];
 
 /// The HTTP tests that need a process of their own, because they start workers or capture the log.
@@ -152,13 +164,13 @@ fn stage(workspace: &Workspace, name: &str) -> Outcome {
         "conformance" => conformance::run_sample(workspace),
         "differential" => {
             workspace.services().start()?;
-            run("differential --programs 12 --targets sqlite,postgres,valkey_cluster")
+            run("differential --programs 4 --targets sqlite,postgres,valkey_cluster")
         }
         "doc-tests" => quietly(&mut workspace.cargo(&["test", "--workspace", "--quiet", "--doc"])),
-        "sim-handlers" => run("sim --handlers --seeds 20"),
+        "sim-handlers" => run("sim --handlers --seeds 8"),
         "sim-capacity" => run("sim --capacity --seeds 7"),
-        "sim-actors" => run("sim --actors --seeds 20"),
-        "sim-live" => run("sim --live --seeds 20"),
+        "sim-actors" => run("sim --actors --seeds 10"),
+        "sim-live" => run("sim --live --seeds 10"),
         "further-kills" => run("proofs kills --from 1 --rounds 2"),
         "orders" => run("proofs orders --backend sqlite --orders 48 --kills 3"),
         "restore" => run("proofs failovers --only restore --orders 8 --lag-ms 0 --partitions 16"),

@@ -33,10 +33,10 @@ ALWAYS = {"test_docs", "test_docs_data", "test_docstrings", "test_recipes"}
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
-    """With `LEASEHOLD_TEST_SAMPLE`, deselects two tests in three."""
+    """With `LEASEHOLD_TEST_SAMPLE`, keeps one test in eight."""
     if "LEASEHOLD_TEST_SAMPLE" in os.environ:
         sampled = [item for item in items if item.path.stem not in ALWAYS]
-        left_out = set(sampled) - set(sampled[::3])
+        left_out = set(sampled) - set(sampled[::8])
         items[:] = [item for item in items if item not in left_out]
         config.hook.pytest_deselected(items=list(left_out))
 

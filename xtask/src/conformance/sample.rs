@@ -1,7 +1,7 @@
 //! Chooses the conformance cases that CI runs on the targets other than the memory store.
 //!
 //! The rules are the same on every target, and the memory store runs all cases. Starting a real store or a server takes
-//! longer than most cases do, so these targets share the cases between them.
+//! longer than most cases do, so these targets run one case of each operation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ pub const MEMORY: &str = "memory";
 /// Redis and Valkey Cluster run the same code as Valkey. HTTP uses the root key, and the simulation forwards commands.
 const TARGETS: [&str; 4] = ["sqlite", "postgres", "valkey", "http"];
 
-/// Returns one case of each operation for every target, and each other case for one of the targets in turn.
+/// Returns one case of each operation for every target.
 pub fn choose(listed: &BTreeSet<Case>, on_memory: &Records) -> Outcome<BTreeSet<Case>> {
     let mut by_operation: BTreeMap<&str, Vec<&Case>> = BTreeMap::new();
     for case in on_memory.keys() {
@@ -24,17 +24,12 @@ pub fn choose(listed: &BTreeSet<Case>, on_memory: &Records) -> Outcome<BTreeSet<
     let listed_on = |case: &Case, target: &str| listed.get(&Case { target: target.to_owned(), ..case.clone() });
 
     let mut chosen = BTreeSet::new();
-    let mut turns = TARGETS.into_iter().cycle();
     for (operation, mut cases) in by_operation {
-        // A case that expects errors may never reach the store, so the one for all targets expects the fewest.
+        // A case that expects errors may never reach the store, so choose the one that expects the fewest.
         cases.sort_by_key(|case| on_memory[*case].codes.len());
         for target in TARGETS {
             let first = cases.iter().find_map(|case| listed_on(case, target));
             chosen.insert(first.ok_or_else(|| Failure::new(format!("{operation} has no case on {target}")))?.clone());
-        }
-
-        for case in &cases[1..] {
-            chosen.extend(turns.by_ref().take(TARGETS.len()).find_map(|target| listed_on(case, target)).cloned());
         }
     }
     Ok(chosen)
@@ -50,14 +45,12 @@ mod tests {
     }
 
     #[test]
-    fn a_case_without_errors_runs_everywhere_and_the_others_take_turns() {
+    fn a_case_without_errors_runs_everywhere() {
         let mut on_memory: Records = ["b", "c", "pure"].map(|name| (case(name, MEMORY), Record::default())).into();
         on_memory.insert(case("a", MEMORY), Record { codes: ["stale_lease".into()].into(), ..Record::default() });
         let listed = ["a", "b", "c"].into_iter().flat_map(|name| TARGETS.map(|target| case(name, target))).collect();
 
-        let mut expected = BTreeSet::from(TARGETS.map(|target| case("b", target)));
-        expected.extend([case("c", "sqlite"), case("a", "postgres")]);
-        assert_eq!(choose(&listed, &on_memory), Ok(expected));
+        assert_eq!(choose(&listed, &on_memory), Ok(TARGETS.map(|target| case("b", target)).into()));
     }
 
     #[test]

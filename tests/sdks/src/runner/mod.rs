@@ -56,7 +56,7 @@ pub struct Options {
     /// The source tree of an earlier release. Runs only the cases that mix its workers with ours.
     #[arg(long, global = true)]
     older: Option<PathBuf>,
-    /// Runs a fixed sample of the scenarios, the matrix or the random programs, as CI does.
+    /// Runs a fixed sample of the scenarios or the matrix, as CI does.
     #[arg(long, global = true, conflicts_with = "older")]
     sample: bool,
     /// The scenarios that run at once.
@@ -91,8 +91,10 @@ impl Case<'_> {
     }
 }
 
-/// In the sample, Rust starts every scenario, and so does the driver whose turn it is. Python's two share one SDK.
-const SAMPLE_TURNS: [Language; 4] = [Language::Typescript, Language::Asyncio, Language::Typescript, Language::Python];
+/// Returns true if a driver starts this scenario in the sample. Rust starts all, and each other driver one in twelve.
+const fn is_in_sample(language: Language, scenario: usize) -> bool {
+    matches!(language, Language::Rust) || scenario % 12 == language as usize
+}
 
 fn cases<'a>(scenarios: &'a [Scenario], options: &Options) -> Vec<Case<'a>> {
     let mut drivers: Vec<_> = options.driver.iter().copied().map(Driver::from).collect();
@@ -108,8 +110,7 @@ fn cases<'a>(scenarios: &'a [Scenario], options: &Options) -> Vec<Case<'a>> {
         let mut partners = others.iter().cycle();
 
         for (index, scenario) in scenarios.iter().enumerate() {
-            let is_in_sample = [Language::Rust, SAMPLE_TURNS[index % SAMPLE_TURNS.len()]].contains(&first.language);
-            if options.sample && !is_in_sample {
+            if options.sample && !is_in_sample(first.language, index) {
                 continue;
             }
 

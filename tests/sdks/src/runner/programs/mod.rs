@@ -25,7 +25,7 @@ const FAULTS: [&str; 11] = [
 /// The choices of `sdks programs`.
 #[derive(Debug, clap::Args)]
 pub struct Plan {
-    /// The programs for each driver. With `--sample`, the drivers share them.
+    /// The programs for each driver.
     #[arg(long, default_value_t = 150)]
     count: u64,
     /// The seed of the first program. The others follow it.
@@ -59,13 +59,11 @@ pub async fn programs(options: Options, plan: Plan) -> Verdict {
     let end = plan.first.checked_add(plan.count).ok_or("--first is too large")?;
     let split = plan.first + plan.count.checked_sub(plan.on_cluster).ok_or("--on-cluster exceeds --count")?;
     let mut faults = Vec::new();
-    let mut seen_by_any = BTreeMap::new();
-    let stride = if options.sample { options.driver.len() } else { 1 };
 
-    for (position, &language) in options.driver.iter().enumerate() {
+    for &language in &options.driver {
         let (begun, name, mut tally) = (Instant::now(), language.name(), Tally::default());
         for (numbers, is_cluster) in [(plan.first..split, false), (split..end, true)] {
-            let numbers: Vec<_> = numbers.skip(position % stride).step_by(stride).collect();
+            let numbers: Vec<_> = numbers.collect();
             if !numbers.is_empty() {
                 run(&options, &plan, (language, is_cluster), numbers, &mut tally).await?;
             }
@@ -76,25 +74,21 @@ pub async fn programs(options: Options, plan: Plan) -> Verdict {
         if failed > 0 {
             faults.push(format!("{name}: {violations:?}"));
         }
-        if !options.sample {
-            faults.extend(check_coverage(&plan, name, &seen).err());
-        }
-        seen_by_any.extend(seen);
+        faults.extend(check_coverage(&plan, name, &seen).err());
     }
 
-    faults.extend(check_coverage(&plan, "all drivers", &seen_by_any).err());
     if faults.is_empty() { Ok(()) } else { Err(faults.join("\n")) }
 }
 
 /// Fails if a kind of line, fault or errand never occurred.
-fn check_coverage(plan: &Plan, drivers: &str, seen: &BTreeMap<&'static str, u64>) -> Verdict {
+fn check_coverage(plan: &Plan, driver: &str, seen: &BTreeMap<&'static str, u64>) -> Verdict {
     let of_handlers = KINDS.into_iter().chain(FAULTS).filter(|kind| !(plan.released && NEW_KINDS.contains(kind)));
     let of_errands = errands::KINDS.into_iter().chain(errands::kinds_of_sizes()).filter(|_| !plan.released);
     let missing: Vec<_> = of_handlers.chain(of_errands).filter(|kind| !seen.contains_key(kind)).collect();
     if missing.is_empty() || plan.repeat.is_some() {
         return Ok(());
     }
-    Err(format!("{drivers}: these never occurred: {missing:?}"))
+    Err(format!("{driver}: these never occurred: {missing:?}"))
 }
 
 async fn run(
