@@ -12,10 +12,9 @@ after(browser.stop);
 const LISTS = "executions tasks flows actors schedules approvals errors lanes workers limits bulk system access submit";
 const ALWAYS = { overview: "", ...Object.fromEntries(LISTS.split(" ").map((name) => [name, `/${name}`])) };
 
-// Colours and layout are independent, so only `cargo xtask browser pages.test.js` tries all four combinations.
-const SIZES = process.env.LEASEHOLD_TEST_FULL_SIZE
-  ? { light: [DESK, PHONE], dark: [DESK, PHONE] }
-  : { light: [DESK], dark: [PHONE] };
+// A page takes seconds to check, so only `cargo xtask browser pages.test.js` tries every store, colour and size.
+const IS_SAMPLE = !process.env.LEASEHOLD_TEST_FULL_SIZE;
+const SIZES = IS_SAMPLE ? { light: [DESK] } : { light: [DESK, PHONE], dark: [DESK, PHONE] };
 
 /** Returns the faults of the open page at the given sizes. */
 async function faultsAt(page, name, sizes = [DESK, PHONE]) {
@@ -34,7 +33,8 @@ async function show(t, { url }, store, pages) {
   const address = /http:\S+\/ops\/work/;
   const remote = await leasehold(t, ["dashboard", "--port", "0", "--prefix", "/ops/work"], { env, address });
   const faults = [];
-  for (const [colorScheme, base] of Object.entries({ light: `${url}/ui`, dark: remote })) {
+  for (const [colorScheme, sizes] of Object.entries(SIZES)) {
+    const base = colorScheme === "light" ? `${url}/ui` : remote;
     const page = await tab(t, browser, { colorScheme });
     if (base !== remote) await logIn(page, base, ROOT_KEY);
     page.faults.length = 0;
@@ -42,7 +42,7 @@ async function show(t, { url }, store, pages) {
       assert.equal((await page.goto(base + path)).status(), 200, base + path);
       if (name === "executions" && store === "full") await page.getByRole("checkbox").nth(1).check();
       if (name === "flows") await page.locator(".switch summary").click();
-      faults.push(...(await faultsAt(page, `${name}-${store}-${colorScheme}`, SIZES[colorScheme])));
+      faults.push(...(await faultsAt(page, `${name}-${store}-${colorScheme}`, sizes)));
     }
     // A live page would go on asking.
     await page.goto("about:blank");
@@ -50,7 +50,7 @@ async function show(t, { url }, store, pages) {
   assert.deepEqual(faults, []);
 }
 
-test("the pages of an empty store have no fault", async (t) => {
+test("the pages of an empty store have no fault", { skip: IS_SAMPLE }, async (t) => {
   await show(t, await server(t), "empty", ALWAYS);
 });
 

@@ -36,6 +36,8 @@ const RULES: Program = (
         "the_queue_of_one_caller_has_a_bound",
         "the_reads_of_a_search_do_not_grow",
         "the_events_of_an_execution_are_found_in_a_long_log",
+        "no_claim_passes_more_than_400_older_tasks",
+        "deleting_10_of_20_000_keys",
     ],
 );
 const SDK: Program = ("sdk", &["on_postgres"]);
@@ -56,7 +58,7 @@ type Program = (&'static str, &'static [&'static str]);
 /// Patterns for the longest tests, which only `cargo xtask nightly slow-tests` runs.
 const NIGHTLY: &[&str] = &[
     "all_small_graphs_come_to_what_the_interpreter_says",
-    "whichever_call_of_a_receiver_panics",
+    "supervision::whichever_call_of_",
     "a_thousand_moves_leave_no_actor",
     "a_cascade_over_ten_thousand_members",
     "a_thousand_executions_are_done_once",
@@ -69,8 +71,17 @@ const NIGHTLY: &[&str] = &[
     "the_events_of_an_execution_are_found_in_a_long_log",
     "ten_thousand_callers_are_held",
     "seeded_texts_agree_with_a_calendar",
+    "no_claim_passes_more_than_400_older_tasks",
+    "deleting_10_of_20_000_keys",
+    "a_failed_undo_beyond_the_list",
+    "a_tree_of_depth_five_ends",
+    "a_tree_that_is_cancelled_midway",
+    "a_snapshot_that_is_held_for_100_000_commits",
+    "no_page_reads_more_beside_ten_times",
+    "large_arguments_and_replies_arrive_whole",
+    "an_open_demo_serves_a_shop",
     "the_whole_workload_runs_over_http",
-    "stores::deep::(sqlite|postgres)_",
+    "stores::deep::(postgres|valkey)_",
     "stores::upgrade::(redis|cluster)::",
     "every_row_survives_a_move",
     "a_live_actor_continues_after_a_move",
@@ -114,8 +125,9 @@ const ALL: [Phase; 3] = [
         niceness: 15,
     },
     Phase {
-        foreground: &["rust-sdk", "binary", "http", "further-tests", "differential", "conformance", "rules"],
-        background: &["doc-tests", "budgets", "without-anyhow"],
+        foreground: &["rust-sdk", "binary", "http", "further-tests", "differential", "conformance"],
+        // The tests of the rules run on injected time.
+        background: &["rules", "doc-tests", "budgets", "without-anyhow"],
         niceness: 15,
     },
 ];
