@@ -145,7 +145,7 @@ impl Program {
             90 => {
                 let by = i64::try_from(self.below(20_000)).unwrap_or(0) - 10_000;
                 let by = if self.steps_back { by } else { by.abs() };
-                world.clock.step_wall(by);
+                world.step_wall(by);
                 if by < 0 {
                     world.audit().step_back();
                     oracle.step_back();

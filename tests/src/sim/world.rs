@@ -350,6 +350,14 @@ impl World {
         self.plan.random(slow(rates(self.step_limits)), Arc::new(SeededEntropy::new(seed ^ 0xa6a1)));
     }
 
+    /// Steps the wall clock of the store and of all nodes.
+    pub fn step_wall(&self, by_ms: i64) {
+        self.clock.step_wall(by_ms);
+        if let Some(cluster) = self.cluster().filter(|_| by_ms > 0) {
+            cluster.note_jump(by_ms);
+        }
+    }
+
     /// Ends all faults and brings a node back that serves every partition.
     pub async fn calm(&mut self) {
         if let Some(cluster) = &self.cluster {

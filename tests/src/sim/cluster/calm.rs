@@ -60,14 +60,17 @@ impl Cluster {
 
     /// Returns the time at which the last reservation of free partitions must have ended.
     ///
-    /// A node that has missed a heartbeat suspects an outage of the store. For a lease after its next heartbeat, it
-    /// leaves the free partitions of other nodes to their former owners.
+    /// A node that has missed a heartbeat or lost its lease suspects an outage of the store. For a lease after its next
+    /// heartbeat, it leaves the free partitions of other nodes to their former owners.
     fn end_of_reservations(&self) -> Option<Duration> {
-        let hang = Some(self.weather.lock().hangs_until);
+        let shared = {
+            let weather = self.weather.lock();
+            Some(weather.hangs_until.max(weather.jumped_at))
+        };
         let gaps = self
             .living()
             .into_iter()
-            .flat_map(|process| [process.backend.heartbeat_failed_at(), Some(*process.thaws_at.lock()), hang]);
+            .flat_map(|process| [process.backend.heartbeat_failed_at(), Some(*process.thaws_at.lock()), shared]);
         let last_gap = gaps.flatten().filter(|at| !at.is_zero()).max()?;
         Some(last_gap.min(self.now()) + HEARTBEAT_EVERY + NODE_LEASE + AFTER_LAPSE)
     }

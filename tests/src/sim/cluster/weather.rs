@@ -65,6 +65,8 @@ pub(super) struct Weather {
     pub trap: Option<(MoveStep, Trap)>,
     /// The time until which some node's calls to the store hang.
     pub hangs_until: Duration,
+    /// The time at which the store's clock last jumped ahead, which can end the leases of all nodes.
+    pub jumped_at: Duration,
     is_store_gone: bool,
     is_draining: bool,
 }
@@ -192,6 +194,12 @@ impl Cluster {
                 process.backend.thaw();
             }
         });
+    }
+
+    /// Records that the store's clock has jumped ahead.
+    pub fn note_jump(&self, ms: i64) {
+        self.trace(format_args!("the clock jumps by {ms} ms"));
+        self.weather.lock().jumped_at = self.now();
     }
 
     /// Lets the store refuse every call for longer than the lease.

@@ -55,7 +55,7 @@ impl Bank {
 }
 
 fn step_clock(world: &mut World, by_ms: i64) {
-    world.clock.step_wall(by_ms);
+    world.step_wall(by_ms);
     if by_ms < 0 {
         world.audit().step_back();
     } else {
