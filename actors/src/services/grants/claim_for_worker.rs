@@ -46,7 +46,8 @@ impl EngineHandle {
     /// Grants the next execution of a lane to a worker.
     ///
     /// One call visits every partition, so it finds waiting work wherever that is. It begins with the partition that
-    /// has the most urgent known work, and continues from a start that depends on the worker and the time.
+    /// has the most urgent known work, and continues from a start that depends on the worker and the time. It grants
+    /// nothing while this node's partitions are still reading the lane for the first time.
     ///
     /// A budget or quota that cannot be read does not hide other work. Its error is kept in `unread_limit`, and
     /// returned only if nothing is granted, so that it does not look like an empty queue.
