@@ -45,6 +45,7 @@ mod binds;
 mod connection;
 mod dialer;
 mod errors;
+mod form;
 mod idle;
 mod indexes;
 #[doc(hidden)]

@@ -54,7 +54,8 @@ macro_rules! ready_in {
     ($partition:literal) => {
         concat!(
             concat!(" FROM @executions WHERE rank IS NOT NULL AND partition = ", $partition),
-            concat!(" AND array_position(", $crate::lookup::pack_of!("c.ids", $partition), ", id) IS NULL "),
+            // The server hashes such a subquery once. It would search an array for each row.
+            concat!(" AND id NOT IN (SELECT unnest(", $crate::lookup::pack_of!("c.ids", $partition), ")) "),
         )
     };
 }

@@ -7,6 +7,7 @@
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
+use crate::form::{self, Form};
 use crate::lookup::{present_record, row_of};
 use leasehold_backend::sql::{Column, parse};
 use leasehold_backend::{Loaded, Loads, StoreError, StoreResult, Wanted, kept_name};
@@ -17,6 +18,9 @@ use leasehold_macros::async_impl;
 
 /// The most keys one call looks up.
 const KEYS_MAX: usize = 4096;
+
+/// The first columns of every key: its position in the request, and its partition.
+const PLACE: &[form::Column] = &[("at", "int4"), ("partition", "int4")];
 
 /// The columns that [`Kind::query`] selects.
 const LAYOUT: parse::Layout =
@@ -43,50 +47,55 @@ impl Kind {
         1 << self as u32
     }
 
-    /// Returns the query for this kind. Each row is (kind, position, bytes, text, uuid, number, time).
+    /// Returns the columns of a key of this kind, which follow those of [`PLACE`].
+    const fn key(self) -> &'static [form::Column] {
+        match self {
+            Self::Execution => &[("id", "uuid")],
+            Self::Attempt => &[("id", "uuid"), ("idx", "int8")],
+            Self::Idempotency => &[("namespace", "text"), ("key", "text")],
+            Self::Lane => &[("lane", "text")],
+            Self::Blob => &[("id", "uuid"), ("kind", "text"), ("most", "int8")],
+            Self::Kept => &[("name", "bytea")],
+        }
+    }
+
+    /// Returns the query for this kind, in which `{x}` stands for the keys. Each row is (kind, position, bytes, text,
+    /// uuid, number, time).
     const fn query(self) -> &'static str {
         match self {
             Self::Execution => concat!(
-                "SELECT 0, v.at, t.record, NULL::text, NULL::uuid, NULL::int4, NULL::int8 \
-                 FROM unnest(?::int4[], ?::int4[], ?::uuid[]) AS v(at, partition, id), LATERAL (",
-                row_of!("executions", present_record!(), "v.partition", "v.id"),
+                "SELECT 0, x.at, t.record, NULL::text, NULL::uuid, NULL::int4, NULL::int8 FROM {x}, LATERAL (",
+                row_of!("executions", present_record!(), "x.partition", "x.id"),
                 " UNION ALL ",
-                row_of!("executions_done", "o.record", "v.partition", "v.id"),
+                row_of!("executions_done", "o.record", "x.partition", "x.id"),
                 " LIMIT 1) AS t(record)"
             ),
 
             Self::Attempt => {
-                "SELECT 1, v.at, t.record, NULL, NULL, NULL, NULL \
-                 FROM unnest(?::int4[], ?::int4[], ?::uuid[], ?::int8[]) AS v(at, partition, id, idx), \
-                 LATERAL (SELECT record FROM @attempts \
-                    WHERE execution = v.id AND partition = v.partition AND idx = v.idx LIMIT 1) AS t"
+                "SELECT 1, x.at, t.record, NULL, NULL, NULL, NULL FROM {x}, LATERAL (SELECT record FROM @attempts \
+                    WHERE execution = x.id AND partition = x.partition AND idx = x.idx LIMIT 1) AS t"
             }
 
             Self::Idempotency => {
-                "SELECT 2, v.at, NULL, NULL, t.execution, t.execution_partition, t.expires_at \
-                 FROM unnest(?::int4[], ?::int4[], ?::text[], ?::text[]) AS v(at, partition, namespace, key), \
+                "SELECT 2, x.at, NULL, NULL, t.execution, t.execution_partition, t.expires_at FROM {x}, \
                  LATERAL (SELECT * FROM @idempotency \
-                    WHERE partition = v.partition AND namespace = v.namespace AND key = v.key LIMIT 1) AS t"
+                    WHERE partition = x.partition AND namespace = x.namespace AND key = x.key LIMIT 1) AS t"
             }
 
             Self::Lane => {
-                "SELECT 3, v.at, NULL, t.state, NULL, NULL, t.registered_at \
-                 FROM unnest(?::int4[], ?::int4[], ?::text[]) AS v(at, partition, lane), \
-                 LATERAL (SELECT * FROM @lanes WHERE lane = v.lane AND partition = v.partition LIMIT 1) AS t"
+                "SELECT 3, x.at, NULL, t.state, NULL, NULL, t.registered_at FROM {x}, \
+                 LATERAL (SELECT * FROM @lanes WHERE lane = x.lane AND partition = x.partition LIMIT 1) AS t"
             }
 
             Self::Blob => {
-                "SELECT 4, v.at, t.bytes, NULL, NULL, NULL, NULL \
-                 FROM unnest(?::int4[], ?::int4[], ?::uuid[], ?::text[], ?::int8[]) \
-                    AS v(at, partition, id, kind, most), \
-                 LATERAL (SELECT bytes FROM @blobs WHERE execution = v.id AND partition = v.partition \
-                    AND kind = v.kind AND octet_length(bytes) <= v.most LIMIT 1) AS t"
+                "SELECT 4, x.at, t.bytes, NULL, NULL, NULL, NULL FROM {x}, \
+                 LATERAL (SELECT bytes FROM @blobs WHERE execution = x.id AND partition = x.partition \
+                    AND kind = x.kind AND octet_length(bytes) <= x.most LIMIT 1) AS t"
             }
 
             Self::Kept => {
-                "SELECT 5, v.at, t.record, NULL, NULL, NULL, NULL \
-                 FROM unnest(?::int4[], ?::int4[], ?::bytea[]) AS v(at, partition, name), \
-                 LATERAL (SELECT record FROM @kept WHERE partition = v.partition AND name = v.name LIMIT 1) AS t"
+                "SELECT 5, x.at, t.record, NULL, NULL, NULL, NULL FROM {x}, \
+                 LATERAL (SELECT record FROM @kept WHERE partition = x.partition AND name = x.name LIMIT 1) AS t"
             }
         }
     }
@@ -152,13 +161,13 @@ impl<'k> Keys<'k> {
         }
     }
 
-    /// Binds the first two columns of every kind: the position and the partition.
+    /// Binds the columns of [`PLACE`].
     fn bind_places<T>(&self, rows: &[(usize, T)], binds: &mut Binds) {
         binds.small_ints(rows.iter().map(|(at, _)| *at as i32));
         binds.partitions(rows.iter().map(|(at, _)| self.places[*at].partition));
     }
 
-    /// Binds the keys of one kind, in the order that [`Kind::query`] expects.
+    /// Binds the keys of one kind, in the order of [`Kind::key`].
     fn bind(&self, kind: Kind, binds: &mut Binds) {
         match kind {
             Kind::Execution => {
@@ -250,8 +259,9 @@ impl Loads for PostgresBackend {
 fn template(used: u32) -> String {
     let mut parts = Vec::new();
     if used & Kind::Execution.bit() == 0 {
-        parts.push("SELECT 0, 0, NULL::bytea, NULL::text, NULL::uuid, NULL::int4, NULL::int8 WHERE false");
+        parts.push("SELECT 0, 0, NULL::bytea, NULL::text, NULL::uuid, NULL::int4, NULL::int8 WHERE false".to_owned());
     }
-    parts.extend(Kind::ALL.into_iter().filter(|kind| used & kind.bit() != 0).map(Kind::query));
+    let query = |kind: Kind| kind.query().replace("{x}", &Form::Many.rows(&[PLACE, kind.key()].concat()));
+    parts.extend(Kind::ALL.into_iter().filter(|kind| used & kind.bit() != 0).map(query));
     parts.join(" UNION ALL ")
 }

@@ -6,12 +6,12 @@
 //!
 //! In SQL texts, `@name` is a table in the store's schema.
 
-use super::form::Form;
 use super::rows::EncodedExecution;
 use super::statement::GROUP;
 use super::values::{CHANGING, ENDED, FIXED, KEYS, bind_changing, bind_ended, bind_fixed, bind_keys};
 use crate::PostgresBackend;
 use crate::binds::Binds;
+use crate::form::Form;
 use crate::lookup::row_of;
 use crate::row::Row;
 use leasehold_backend::sql::rows::InPartition;

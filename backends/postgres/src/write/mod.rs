@@ -32,7 +32,6 @@
 
 mod audit;
 mod erasure;
-mod form;
 mod head;
 mod landed;
 mod lost;

@@ -7,13 +7,13 @@
 //! Conditions such as `= ANY (ARRAY[x])` and lookups by `ctid` force the planner to use the right index, as `lookup`
 //! explains. The table `claims` holds [packs of recent claims](super::packs). `@name` is a table in the store's schema.
 
-use super::form::Column;
 use super::rows::Rows;
 use super::values::{
-    BLOB, BLOB_KEY, CHANGING, ENDED, FIXED, KEPT, KEPT_NAME, KEYS, PACKED, bind_blobs, bind_changing, bind_ended,
+    BLOB, BLOB_KEY, CHANGING, ENDED, FIXED, KEPT, KEPT_NAME, KEYS, PACK, bind_blobs, bind_changing, bind_ended,
     bind_fixed, bind_ids, bind_kept, bind_keys, bind_packed,
 };
 use crate::binds::Binds;
+use crate::form::Column;
 use crate::lookup::{pack_of, row_of};
 use std::ops::Range;
 
@@ -33,7 +33,7 @@ pub(super) struct Section {
     pub(super) few: usize,
     /// Returns the number of its rows in a batch.
     pub(super) count: fn(&Rows) -> usize,
-    /// Binds a range of its rows, in the order of `takes`.
+    /// Binds a range of its rows, in the order of the values in `change`.
     pub(super) bind: fn(&Rows, Range<usize>, &mut Binds),
 }
 
@@ -44,14 +44,14 @@ pub(super) const FEW: usize = 4;
 pub(super) static SECTIONS: [Section; 23] = [
     Section {
         name: "packs_replaced",
-        takes: &[KEYS, PACKED],
+        takes: &[PACK],
         // `>=` also finds a newer version of the pack, which the background task in `unpack` may write meanwhile.
         change: concat!(
-            "UPDATE @claims AS e SET seq = e.seq + 1, ids = n.ids, expiries = n.expiries, workers = n.workers, \
-                records = n.records FROM (SELECT partition, array_agg(id) AS ids, array_agg(expiry) AS expiries, \
-                array_agg(worker) AS workers, array_agg(record) AS records FROM {x} GROUP BY partition) AS n \
-            WHERE e.partition = ANY (ARRAY[n.partition]) AND e.seq >= ",
-            pack_of!("c.seq", "n.partition"),
+            "UPDATE @claims AS e SET seq = e.seq + 1, ids = (?::uuid[])[x.first:x.last], \
+                expiries = (?::int8[])[x.first:x.last], workers = (?::text[])[x.first:x.last], \
+                records = (?::bytea[])[x.first:x.last] FROM {x} \
+            WHERE e.partition = ANY (ARRAY[x.partition]) AND e.seq >= ",
+            pack_of!("c.seq", "x.partition"),
             " RETURNING 1"
         ),
         finds: Some("claims"),

@@ -10,12 +10,12 @@
 //! reads the ownership check first. If that did not advance the committer's row in `heads`, the statement fails before
 //! touching another row.
 
-use super::form::Form;
 use super::head::{ADVANCE, Advance};
 use super::rows::{EncodedExecution, Rows};
 use super::sections::{FEW, SECTIONS, Section};
 use super::values::{KEYS, bind_new};
 use crate::binds::Binds;
+use crate::form::Form;
 use crate::lookup::row_of;
 use leasehold_backend::StoreResult;
 use leasehold_backend::sql::rows::InPartition;

@@ -4,9 +4,9 @@
 //! order. An execution's `score` orders it within its queue, and `rank` repeats that score while it is ready. A
 //! partition's recent claims are bound as one [pack](super::packs).
 
-use super::form::Column;
 use super::rows::EncodedExecution;
 use crate::binds::Binds;
+use crate::form::Column;
 use leasehold_backend::sql::rows::InPartition;
 use leasehold_core::ids::WorkerInstanceId;
 use leasehold_core::index::Queue;
@@ -127,16 +127,23 @@ pub(super) fn bind_kept(rows: &[InPartition<(Vec<u8>, Vec<u8>)>], binds: &mut Bi
     binds.byte_strings(rows.iter().map(|(_, (_, record))| &record[..]));
 }
 
-/// An entry of a pack, beside its key.
-pub(super) const PACKED: &[Column] = &[("expiry", "int8"), ("worker", "text"), ("record", "bytea")];
+/// A pack, with the positions of its first and last entry among the entries of all packs, counted from 1.
+pub(super) const PACK: &[Column] = &[("partition", "int4"), ("first", "int4"), ("last", "int4")];
 
-/// Binds one row for each entry of these packs.
+/// Binds the ids, expiries, workers and records of all entries, and then one row for each pack.
 pub(super) fn bind_packed(packs: &[InPartition<Vec<Arc<EncodedExecution>>>], binds: &mut Binds) {
     let rows = || packs.iter().flat_map(|(_, entries)| entries);
-    binds.partitions(packs.iter().flat_map(|(partition, entries)| entries.iter().map(|_| *partition)));
     binds.uuids(rows().map(|row| row.execution.id.uuid()));
     // The score of an active execution is the expiry of its lease.
     binds.ints(rows().map(|row| row.entries.queue.score()));
     binds.maybe_texts(rows().map(|row| row.entries.held_by.as_ref().map(WorkerInstanceId::as_str)));
     binds.byte_strings(rows().map(|row| &row.record[..]));
+
+    let lasts = packs.iter().scan(0, |last, (_, entries)| {
+        *last += entries.len() as i32;
+        Some(*last)
+    });
+    binds.partitions(packs.iter().map(|(partition, _)| *partition));
+    binds.small_ints(std::iter::once(0).chain(lasts.clone()).take(packs.len()).map(|before| before + 1));
+    binds.small_ints(lasts);
 }

@@ -2,9 +2,12 @@
 #![expect(clippy::print_stdout, reason = "`--nocapture` shows the counts")]
 
 use crate::support::{Engine, TestSchema, claim_all, engine, number, unpacked};
+use leasehold_backend::ReadyGroup;
 use leasehold_backend::prelude::*;
 use leasehold_backend_suite::{create_command, kept};
+use leasehold_core::capability::CapabilitySet;
 use leasehold_core::decision::{BlobWrite, Change, ChangeSet};
+use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{BlobKey, BlobKind, RecordKey};
 use leasehold_services::{Postgres, PostgresConfig};
@@ -113,7 +116,11 @@ async fn life(engine: &mut Engine, raw: &mut PgConnection, count: usize) -> [i64
     assert_eq!(keys.len(), 3 * count);
     let blobs: Vec<_> = ids.iter().map(|id| BlobKey { execution: id.uuid(), kind: BlobKind::Payload }).collect();
     let created = pages(raw, engine.commit(creates)).await;
-    let claimed = pages(raw, claim_all(engine, &ids)).await;
+    let group = ReadyGroup { lane_id: LaneId::new("default"), requirements: CapabilitySet::EMPTY };
+    let scan = async {
+        assert_eq!(engine.store.scan_ready(Partition::flow(1), &group, None, 256).await.unwrap().len(), count);
+    };
+    let claimed = pages(raw, scan).await + pages(raw, claim_all(engine, &ids)).await;
     let ends = ids.iter().map(|id| engine.complete(*id)).collect();
     let ended = pages(raw, engine.commit(ends)).await;
     let mut records = Vec::new();
@@ -145,7 +152,7 @@ async fn plans_that_were_made_for_empty_tables_stay_good() {
     raw.execute(GROW).await.unwrap();
     for count in [2, 1] {
         let costs = life(&mut engine, &mut raw, count).await;
-        println!("pages for each key of a create, a claim, an end, a load and a removal: {costs:?}");
+        println!("pages for each key of a create, a scan with a claim, an end, a load and a removal: {costs:?}");
         assert!(costs.iter().all(|cost| (1..=20).contains(cost)), "{count}: {costs:?}");
     }
 }

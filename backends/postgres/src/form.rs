@@ -1,4 +1,4 @@
-//! Passes rows to the commit statement, as arrays or as single values.
+//! Passes rows to a statement, as arrays or as single values.
 //!
 //! Arrays suit the large batches of a busy node. But the server sets up an `unnest` per column, and a join,
 //! before it reads the first row. A small batch avoids this cost by passing each row separately.
@@ -6,11 +6,11 @@
 use crate::binds::Binds;
 
 /// The name and the type of a column.
-pub(super) type Column = (&'static str, &'static str);
+pub(crate) type Column = (&'static str, &'static str);
 
 /// The form in which rows are passed to the statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Form {
+pub(crate) enum Form {
     /// Exactly one row, a value per column.
     One,
     /// One array per column, unnested.
@@ -19,7 +19,7 @@ pub(super) enum Form {
 
 impl Form {
     /// Binds rows, column by column.
-    pub(super) fn bind(self, binds: &mut Binds, columns: impl FnOnce(&mut Binds)) {
+    pub(crate) fn bind(self, binds: &mut Binds, columns: impl FnOnce(&mut Binds)) {
         match self {
             Self::One => binds.one(columns),
             Self::Many => columns(binds),
@@ -27,7 +27,7 @@ impl Form {
     }
 
     /// Returns the rows as an item of a `FROM` list, with the alias `x`.
-    pub(super) fn rows(self, columns: &[Column]) -> String {
+    pub(crate) fn rows(self, columns: &[Column]) -> String {
         let column = |(name, kind): &Column| match self {
             Self::One => format!("?::{kind} AS {name}"),
             // In a `FROM` list the server would first copy each array into a table of its own.
