@@ -120,7 +120,9 @@ async fn life(engine: &mut Engine, raw: &mut PgConnection, count: usize) -> [i64
     let scan = async {
         assert_eq!(engine.store.scan_ready(Partition::flow(1), &group, None, 256).await.unwrap().len(), count);
     };
-    let claimed = pages(raw, scan).await + pages(raw, claim_all(engine, &ids)).await;
+    let scanned = pages(raw, scan).await;
+    assert!((1..=80).contains(&scanned), "a scan took {scanned} pages");
+    let claimed = pages(raw, claim_all(engine, &ids)).await;
     let ends = ids.iter().map(|id| engine.complete(*id)).collect();
     let ended = pages(raw, engine.commit(ends)).await;
     let mut records = Vec::new();
@@ -152,7 +154,7 @@ async fn plans_that_were_made_for_empty_tables_stay_good() {
     raw.execute(GROW).await.unwrap();
     for count in [2, 1] {
         let costs = life(&mut engine, &mut raw, count).await;
-        println!("pages for each key of a create, a scan with a claim, an end, a load and a removal: {costs:?}");
+        println!("pages for each key of a create, a claim, an end, a load and a removal: {costs:?}");
         assert!(costs.iter().all(|cost| (1..=20).contains(cost)), "{count}: {costs:?}");
     }
 }
