@@ -54,7 +54,7 @@ macro_rules! ready_in {
     ($partition:literal) => {
         concat!(
             concat!(" FROM @executions WHERE rank IS NOT NULL AND partition = ", $partition),
-            // The server hashes such a subquery once. It would search an array for each row.
+            // With a subquery, the server hashes the ids once. With the plain array, it would search them for each row.
             concat!(" AND id NOT IN (SELECT unnest(", $crate::lookup::pack_of!("c.ids", $partition), ")) "),
         )
     };

@@ -134,9 +134,9 @@ impl Packs {
 
             // Members that this batch writes or finishes leave the pack. Those of an outdated pack return to their
             // rows.
-            let mut left = written;
-            left.extend(deleted.iter().map(|(_, id)| *id));
-            pack.running.retain(|(_, row)| !left.contains(&row.execution.id.uuid()));
+            let mut leaving = written;
+            leaving.extend(deleted.iter().map(|(_, id)| *id));
+            pack.running.retain(|(_, row)| !leaving.contains(&row.execution.id.uuid()));
             if is_outdated {
                 let members = std::mem::take(&mut pack).running.into_iter();
                 rows.hot.updated.extend(members.map(|(_, row)| (partition, Arc::unwrap_or_clone(row))));
